@@ -48,6 +48,7 @@ foreach(series IN LISTS all_series)
                        fault_test.py faults ${place} ${group})
         endforeach()
         guest_test(faults.${series}.${file_system}.controls fault_test.py controls ${place})
+        guest_test(faults.${series}.${file_system}.rules fault_test.py rules ${place})
     endforeach()
     foreach(name commands power_failures benchmark volatile_memory manual)
         guest_test(device.${series}.${name} device_test.py ${name} ${series})
@@ -63,3 +64,15 @@ set_tests_properties(dax.build_released PROPERTIES LABELS dax TIMEOUT 1800 SKIP_
                      FIXTURES_SETUP dax_released RESOURCE_LOCK release_0.3.0)
 guest_test(faults.released fault_test.py released)
 set_tests_properties(dax.faults.released PROPERTIES FIXTURES_REQUIRED dax_released)
+
+# The crash tester restarts the same workloads, without a guest.
+if(TARGET cinnabar_crash_directory AND NOT CINNABAR_SANITIZE)
+    foreach(case Today Released)
+        add_test(NAME directory.own_restarts.${case} COMMAND ${Python3_EXECUTABLE} -B
+                 ${CMAKE_CURRENT_SOURCE_DIR}/../crashkit/directory/own_restarts_test.py ${case})
+        set_tests_properties(directory.own_restarts.${case} PROPERTIES LABELS crash TIMEOUT 3600
+                             ENVIRONMENT "${environment}")
+    endforeach()
+    set_tests_properties(directory.own_restarts.Released PROPERTIES LABELS full
+                         FIXTURES_REQUIRED dax_released)
+endif()

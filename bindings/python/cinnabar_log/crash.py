@@ -24,7 +24,7 @@ from .errors import Error, InvalidArgument
 
 Domain = Literal["byte", "cache_line", "page"]
 FileModel = Literal["posix", "ext4"]
-FailingCall = Literal["sync", "write", "rename"]
+FailingCall = Literal["sync", "write", "rename", "kill"]
 ReadyOracle = Literal["prefix_of_appends", "acknowledged_subset", "atomic_records"]
 
 
@@ -230,7 +230,8 @@ def run_directory(directory: Path, workload: Workload, recover: DirectoryRecover
                   image_folder: Path = "", page_folder: Path = "", jobs: int = 1,
                   recovery_crashes_max: int = 40, fail: str | Iterable[FailingCall] = (),
                   fail_runs_max: int = 50, replies_acknowledge: bool = True,
-                  uses_recording: bool = False) -> Report:
+                  uses_recording: bool = False, restart: bool = False, keep_going: bool = False,
+                  complete: bool = False, accepted: str | Iterable[str] = ()) -> Report:
     """Tests code that keeps its state in ordinary files in `directory`.
 
     The workload's system calls are recorded. It may start threads and programs,
@@ -245,6 +246,11 @@ def run_directory(directory: Path, workload: Workload, recover: DirectoryRecover
 
     `fail` names kinds of calls, as in "sync,write". The directory is then rewritten and the
     workload run again for each such call, which fails. In those runs the workload may raise.
+    After a "kill", and with `restart` after any failure, it runs once more with the page cache
+    intact, and its history goes on. With `keep_going`, a violation does not end these runs.
+
+    With `complete`, the rounds of the search take as long as they need. `accepted` has the "cause"
+    of each known violation, which then goes to data["accepted"].
 
     Raises Error if the workload dies or exceeds its time, or if the recovery fails without a crash
     both before and after it. Ctrl-C ends the run. Other Python threads do not run during the
@@ -268,8 +274,10 @@ def run_directory(directory: Path, workload: Workload, recover: DirectoryRecover
         sector_bytes, 0 if seconds is None else milliseconds(seconds),
         milliseconds(workload_time_max), seed, images_per_crash_point_max, violations_max,
         milliseconds(recovery_time_max), os.fsencode(image_folder), os.fsencode(page_folder), jobs,
-        recovery_crashes_max, (*(kind in failing for kind in range(len(kinds))), fail_runs_max),
-        replies_acknowledge, uses_recording)
+        recovery_crashes_max,
+        (*(kind in failing for kind in range(len(kinds))), fail_runs_max, restart, keep_going),
+        replies_acknowledge, uses_recording, complete,
+        tuple(map(_encoded, accepted.splitlines() if isinstance(accepted, str) else accepted)))
     if workload_end:  # An empty list of violations would look like a pass.
         raise Error(f"{workload_end}\n{text}")
     return Report(text, json.loads(data))

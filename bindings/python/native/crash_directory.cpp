@@ -76,7 +76,8 @@ py::tuple run_in_directory(const std::string& directory, const py::tuple& functi
                            uint32_t recovery_ms, const std::string& image_folder,
                            const std::string& page_folder, uint32_t jobs,
                            uint64_t recovery_crashes_max, const py::tuple& failing,
-                           bool replies_acknowledge, bool uses_recording) {
+                           bool replies_acknowledge, bool uses_recording, bool completes_rounds,
+                           const py::tuple& accepted) {
     crash::DirectoryOptions options;
     options.model = static_cast<crash::FileModel>(model);
     options.sector_bytes = sector_bytes;
@@ -90,8 +91,15 @@ py::tuple run_in_directory(const std::string& directory, const py::tuple& functi
     options.search.page_folder = c_text(page_folder);
     options.search.recovery_crashes_max = recovery_crashes_max;
     options.jobs = jobs;
-    options.failing_calls = {failing[0].cast<bool>(), failing[1].cast<bool>(),
-                             failing[2].cast<bool>(), failing[3].cast<uint64_t>()};
+    options.failing_calls = {.syncs = failing[0].cast<bool>(),
+                             .writes = failing[1].cast<bool>(),
+                             .renames = failing[2].cast<bool>(),
+                             .runs_max = failing[4].cast<uint64_t>(),
+                             .kills = failing[3].cast<bool>(),
+                             .restarts = failing[5].cast<bool>(),
+                             .keeps_going = failing[6].cast<bool>()};
+    options.completes_rounds = completes_rounds;
+    for (const py::handle entry : accepted) options.accepted.push_back(entry.cast<std::string>());
     options.replies_acknowledge = replies_acknowledge;
     options.uses_recording = uses_recording;
     // The exception of a signal handler stays set until the run has ended.

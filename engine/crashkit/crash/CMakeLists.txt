@@ -1,6 +1,6 @@
 # The kit with which others crash-test their own structures; for tests alone, as the simulator is.
 cinnabar_room(crash
-    SOURCES code_place.cpp desk.cpp file_before.cpp history.cpp inside.cpp no_exit.cpp
+    SOURCES code_place.cpp desk.cpp file_before.cpp history.cpp inside.cpp junit.cpp no_exit.cpp
             postponed.cpp recorder.cpp recovered_image.cpp region.cpp report.cpp run.cpp
             run_inside.cpp run_search.cpp run_violation.cpp source_line.cpp worker.cpp
             worker_image.cpp workers.cpp

@@ -4,6 +4,7 @@
 
 #include "base/json.hpp"
 #include "cinnabar/crash.hpp"
+#include "crashkit/crash/printable.hpp"
 #include "crashkit/explain/violation.hpp"
 
 namespace cinnabar::crash {
@@ -43,6 +44,9 @@ std::string json_array(const std::vector<T>& all, const Make& make) {
 std::string Report::text() const {
     std::string out;
     for (const Violation& violation : violations) out += explain::text_of(violation);
+    for (const Violation& violation : accepted) out += "accepted: " + violation.cause + "\n";
+    for (const std::string& entry : unmatched)
+        out += "accepted, but not found: " + printable(entry) + "\n";
     for (const Remark& remark : remarks)
         out += "remark: " + remark.rule + (remark.where.empty() ? "" : ": " + remark.where) +
                (remark.times > 1 ? ", " + count_text(remark.times, "time") : "") + "\n";
@@ -52,7 +56,7 @@ std::string Report::text() const {
            " possible; not tried: " + power_text(not_tried_log10, 1) + "\n";
     if (recoveries_crashed > 0) out += "during recovery: " + inside_text(*this) + "\n";
     if (violations.empty() && !rounds.empty()) out += rounds + "\n";
-    out += violations.empty() ? std::string("no violation")
+    out += violations.empty() ? std::string(accepted.empty() ? "no violation" : "no new violation")
                               : count_text(violations.size(), "violation");
     if (!workload_end.empty()) out += (violations.empty() ? ", but " : ", and ") + workload_end;
     return out + (stopped ? "; stopped, there may be more\n" : "\n");
@@ -82,6 +86,9 @@ std::string Report::json() const {
         .add("failing_runs", failing_runs);
     out.raw("violations",
             json_array(violations, [](const Violation& one) { return explain::json_of(one); }));
+    out.raw("accepted",
+            json_array(accepted, [](const Violation& one) { return explain::json_of(one); }));
+    out.raw("unmatched", cinnabar::json_array(unmatched, json_string));
     out.raw("remarks", json_array(remarks, [](const Remark& one) {
                 return JsonObject()
                     .add("rule", one.rule)

@@ -6,11 +6,12 @@ cinnabar_room(crash_directory
     SOURCES driver.cpp function_subject.cpp run.cpp
             model/attributes.cpp model/call_text.cpp model/crash_point.cpp model/directory_state.cpp
             model/recording.cpp model/sector_store.cpp model/similar_names.cpp model/timeline.cpp
-            record/call_sites.cpp record/channels.cpp record/file_call.cpp record/injection.cpp
-            record/links.cpp record/live_files.cpp record/recorder.cpp record/replies.cpp
-            record/snapshot.cpp record/submission.cpp record/tracer.cpp record/workload.cpp
+            record/call_sites.cpp record/channels.cpp record/failed_pages.cpp record/faults.cpp
+            record/file_call.cpp record/injection.cpp record/links.cpp record/live_files.cpp
+            record/recorder.cpp record/replies.cpp record/snapshot.cpp record/submission.cpp
+            record/tracee.cpp record/tracer.cpp record/workload.cpp
             recover/directory_image.cpp recover/recoveries.cpp recover/recovery_worker.cpp
-            search/examination.cpp search/explanation.cpp search/failing_calls.cpp
+            search/causes.cpp search/examination.cpp search/explanation.cpp search/failing_calls.cpp
             search/file_rows.cpp search/fixes.cpp search/recovery_crashes.cpp search/rounds.cpp
             search/search.cpp
     USES crash LIBRARIES PkgConfig::SECCOMP)

@@ -28,11 +28,18 @@ struct Context {
     // It gives the progress in words. Whatever it refers to must exist while goes_on is polled.
     std::function<std::string()> progress = {};
     std::vector<Remark> remarks = {};
+    // What the searches have found. A later search adds only new causes.
+    std::vector<Violation> violations = {};
+    std::vector<Violation> accepted = {};
+    bool has_outside_checker = false;
+    // Each run of the workload reads standard input from here, unless that is negative.
+    off_t input_at = ::lseek(STDIN_FILENO, 0, SEEK_CUR);
 
-    void remark(const std::string& rule) {
+    // Only the first example of a rule is kept.
+    void remark(const std::string& rule, const std::string& example = "") {
         for (const Remark& known : remarks)
             if (known.rule == rule) return;
-        remarks.push_back({rule, "", 1});
+        remarks.push_back({rule, example, 1});
     }
 };
 

@@ -15,9 +15,8 @@
 #include <filesystem>
 #include <memory>
 
-#include "crashkit/crash/inside.hpp"
-#include "crashkit/crash/message.hpp"
 #include "crashkit/directory/failures.hpp"
+#include "crashkit/directory/fields.hpp"
 #include "crashkit/directory/paths.hpp"
 #include "crashkit/directory/recover/directory_image.hpp"
 #include "crashkit/directory/run.hpp"
@@ -27,6 +26,24 @@
 
 namespace cinnabar::crash::directory {
 
+void each_field(Violation& value, auto& each) {
+    each(value.kind, value.what, value.crash_point, value.recovery_crash_point, value.where,
+         value.operations, value.since, value.images, value.crash_points, value.replay, value.lost,
+         value.survived, value.order, value.fix, value.image_file, value.page_file,
+         value.not_written, value.source, value.cause);
+}
+void each_field(Remark& value, auto& each) {
+    each(value.rule, value.where, value.times);
+}
+void each_field(Report& value, auto& each) {
+    each(value.violations, value.remarks, value.operations, value.crash_points,
+         value.images_distinct, value.images_repeated, value.recoveries, value.recoveries_crashed,
+         value.recovery_crash_points, value.recovery_images, value.recovery_not_tried_log10,
+         value.recovery_seconds, value.states_log10, value.not_tried_log10, value.stopped,
+         value.workload_end, value.seconds, value.images_per_s, value.rounds, value.failing_runs,
+         value.accepted, value.unmatched);
+}
+
 namespace {
 
 namespace fs = std::filesystem;
@@ -35,41 +52,20 @@ constexpr std::chrono::milliseconds kProgressEvery(100);
 constexpr const char* kWorkFolder = "cinnabar-directory";
 constexpr uint32_t kJobsMax = 256;
 
-// The fields that bytes_of() leaves out.
-constexpr std::array kReportCounts{&Report::operations,         &Report::images_repeated,
-                                   &Report::recoveries_crashed, &Report::recovery_crash_points,
-                                   &Report::recovery_images,    &Report::failing_runs};
-constexpr std::array kReportNumbers{&Report::not_tried_log10, &Report::seconds,
-                                    &Report::images_per_s, &Report::recovery_not_tried_log10,
-                                    &Report::recovery_seconds};
-
 // The driver sends lines of progress. An empty line is followed by the length of the result, and
 // the result.
 std::string encoded(const Result<Report>& result) {
-    MessageWriter message;
-    message.add(result ? 0 : static_cast<uint64_t>(result.error().code));
-    if (!result) return message.add(result.error().message).bytes();
-    message.add(bytes_of(*result)).add(result->workload_end).add(result->rounds);
-    for (const auto count : kReportCounts) message.add((*result).*count);
-    for (const auto number : kReportNumbers)
-        message.add(std::bit_cast<uint64_t>((*result).*number));
-    message.add(result->remarks.size());
-    for (const Remark& remark : result->remarks) message.add(remark.rule);
-    return message.bytes();
+    FieldWriter write;
+    result ? write(0, *result) : write(result.error().code, result.error().message);
+    return write.message.bytes();
 }
 
 Result<Report> decoded(std::string_view bytes) {
-    MessageReader message(bytes);
-    if (const uint64_t code = message.number(); code != 0)
-        return fail(static_cast<Errc>(code), message.text());
-    Report report = report_of(message.text());
-    report.workload_end = message.text();
-    report.rounds = message.text();
-    for (const auto count : kReportCounts) report.*count = message.number();
-    for (const auto number : kReportNumbers)
-        report.*number = std::bit_cast<double>(message.number());
-    report.remarks.resize(message.number());
-    for (Remark& remark : report.remarks) remark.rule = message.text();
+    FieldReader take{MessageReader(bytes)};
+    if (const uint64_t code = take.message.number(); code != 0)
+        return fail(static_cast<Errc>(code), take.message.text());
+    Report report;
+    take(report);
     return report;
 }
 
@@ -168,6 +164,8 @@ void check_options(const DirectoryOptions& options) {
               "the number of jobs must be from 1 to " + std::to_string(kJobsMax));
     refuse_if(options.failing_calls.runs_max == 0,
               "the limit on runs with a failing call must be positive");
+    refuse_if(options.failing_calls.restarts && !options.failing_calls.any(),
+              "a restart follows a failing call or a kill; choose the calls that fail");
     refuse_if(options.uses_recording && options.failing_calls.any(),
               "calls cannot be made to fail in a saved recording; run the workload instead");
     refuse_if(options.uses_recording && options.search.image_folder.empty(),
@@ -192,8 +190,10 @@ std::string apart_from(const std::string& tested, const std::string& path, const
 
 // Removes what the last run has left there.
 void clear_images(const std::string& folder, const std::string& tested, bool keeps_recording) {
-    std::vector<std::string> own{joined(folder, kWorkFolder), joined(folder, kSecondRecordingFile)};
-    if (!keeps_recording) own.push_back(joined(folder, kRecordingFile));
+    std::vector<std::string> own{joined(folder, kWorkFolder)};
+    for (size_t number = 2; fs::exists(recording_path(folder, number)); ++number)
+        own.push_back(recording_path(folder, number));
+    if (!keeps_recording) own.push_back(recording_path(folder, 1));
     for (const auto& entry : fs::directory_iterator(folder))
         if (explain::is_of_violation(entry.path().filename().native(), ".dir"))
             own.push_back(entry.path());

@@ -2,6 +2,7 @@
 // structure needs a function each_field(value, each), which calls `each` with its fields.
 #pragma once
 
+#include <bit>
 #include <cstdint>
 #include <string>
 #include <type_traits>
@@ -18,7 +19,9 @@ struct FieldWriter {
     }
     template <class T>
     void put(const T& value) {
-        if constexpr (std::is_scalar_v<T>) {
+        if constexpr (std::is_same_v<T, double>) {
+            message.add(std::bit_cast<uint64_t>(value));
+        } else if constexpr (std::is_scalar_v<T>) {
             message.add(static_cast<uint64_t>(value));
         } else if constexpr (std::is_same_v<T, std::string>) {
             message.add(value);
@@ -42,7 +45,9 @@ struct FieldReader {
     }
     template <class T>
     void take(T& value) {
-        if constexpr (std::is_scalar_v<T>) {
+        if constexpr (std::is_same_v<T, double>) {
+            value = std::bit_cast<double>(message.number());
+        } else if constexpr (std::is_scalar_v<T>) {
             value = static_cast<T>(message.number());
         } else if constexpr (std::is_same_v<T, std::string>) {
             value = message.text();

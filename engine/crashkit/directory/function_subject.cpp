@@ -46,11 +46,11 @@ class FunctionSubject final : public directory::Subject {
   public:
     FunctionSubject(const Test& test, const Options& options) : test_(test), options_(options) {}
 
-    int work(int output) override {
+    int work(std::string_view printed, int output) override {
         const auto send = [output](char meaning, const std::string& text) {
             directory::write_all(output, meaning + printable(text, "\\") + "\n");
         };
-        History history;
+        History history = history_of(printed);
         history.begun_ = [&](size_t operation, const std::string& what) {
             send(kBegun, std::to_string(operation) + " " + what);
         };

@@ -9,6 +9,7 @@
 
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/paths.hpp"
+#include "crashkit/directory/search/causes.hpp"
 #include "crashkit/directory/search/failing_calls.hpp"
 #include "crashkit/directory/search/recovery_crashes.hpp"
 #include "crashkit/explain/explain.hpp"
@@ -19,7 +20,7 @@ namespace cinnabar::crash::directory {
 namespace {
 
 WorkloadRun load_workload(const Context& context) {
-    const std::string path = joined(context.options.search.image_folder, kRecordingFile);
+    const std::string path = recording_path(context.options.search.image_folder, 1);
     Recording recording = load(path);
     if (recording.root != context.places.directory ||
         recording.store.sector_bytes() != context.options.sector_bytes)
@@ -45,6 +46,10 @@ void remark_on_a_clean_search(Context& context, const Recording& recording,
         context.remark(
             "the recovery never opened a file of its image: does it use the path that it is "
             "given?");
+    if (recording.may_hide_early_reply)
+        context.remark(
+            "a sync followed a reply, and the client may have learnt of it before it printed; if "
+            "the reply itself is the promise, print the line at once");
     const auto is_print = [](const Call& call) { return call.action == Call::Action::print; };
     const auto first = std::ranges::find_if(recording.calls, is_print);
     if (first == recording.calls.end())
@@ -58,13 +63,12 @@ void remark_on_a_clean_search(Context& context, const Recording& recording,
             "is its output buffered? (fflush; python3 -u; stdbuf -oL)");
 }
 
-Report test_recording(Context& context, const WorkloadRun& run, Subject& subject, off_t input_at) {
+Report test_recording(Context& context, const WorkloadRun& run, Subject& subject) {
     const DirectoryOptions& options = context.options;
     const Recording& recording = run.recording;
     if (const std::string& folder = options.search.image_folder;
         !folder.empty() && !options.uses_recording)
-        if (const auto saved =
-                caught<void>([&] { save(recording, joined(folder, kRecordingFile)); });
+        if (const auto saved = caught<void>([&] { save(recording, recording_path(folder, 1)); });
             !saved)
             context.remark("nothing can be replayed: " + saved.error().message);
     Examined examined =
@@ -74,14 +78,14 @@ Report test_recording(Context& context, const WorkloadRun& run, Subject& subject
                           .scope = {.time_max = options.search_time_max, .checks_recovery = true},
                           .jobs = options.jobs});
     Report& report = examined.report;
-    const auto goes_on = [&] { return report.clean() && !report.stopped; };
-    if (report.clean() && report.recoveries > 0)
+    const auto goes_on = [&] { return context.violations.empty() && !report.stopped; };
+    if (context.violations.empty() && report.recoveries > 0)
         remark_on_a_clean_search(context, recording, examined);
-    if (!report.clean() && recording.has_output_dated_back)
+    if (!context.violations.empty() && recording.has_output_dated_back)
         context.remark(
             "output counts as printed when the reply that led to it was sent on a socket or pipe; "
             "if that reply promises nothing, use --printed-only");
-    if (!report.clean() && !std::ranges::all_of(recording.syncs, [](const Sync& sync) {
+    if (!context.violations.empty() && !std::ranges::all_of(recording.syncs, [](const Sync& sync) {
             return sync.too_late.empty();
         }))
         context.remark(
@@ -89,15 +93,22 @@ Report test_recording(Context& context, const WorkloadRun& run, Subject& subject
             "Linux AIO, so it does not cover that write");
     if (goes_on()) crash_recoveries(context, recording, subject, examined);
     if (options.failing_calls.any() && goes_on() && recording.workload_end.empty())
-        fail_calls(context, run, subject, input_at, examined);
+        fail_calls(context, run, subject, examined);
     else if (options.failing_calls.any())
         context.remark("no call was made to fail, because the run without failures is not clean");
     report.operations = recording.operations.size();
+    // After a violation, the searches may have ended before an accepted one.
+    for (const std::string& entry : options.accepted)
+        if (goes_on() && std::ranges::none_of(context.accepted, [&](const Violation& one) {
+                return is_accepted_by(entry, one.cause);
+            }))
+            report.unmatched.push_back(entry);
+    report.violations = std::exchange(context.violations, {});
+    report.accepted = std::move(context.accepted);
     return std::move(report);
 }
 
 Report test_workload(Context& context, Subject& subject) {
-    const off_t input_at = ::lseek(STDIN_FILENO, 0, SEEK_CUR);
     const WorkloadRun run =
         context.options.uses_recording
             ? load_workload(context)
@@ -110,7 +121,7 @@ Report test_workload(Context& context, Subject& subject) {
     Report report;
     report.stopped = run.ending.kind == Ending::Kind::stopped;
     if (!report.stopped && !recording.changes.empty())
-        report = test_recording(context, run, subject, input_at);
+        report = test_recording(context, run, subject);
     report.workload_end = recording.workload_end;
     subject.complete(recording.output, report);
     if (recording.changes.empty() && report.clean() && !report.stopped)
@@ -127,9 +138,9 @@ Report test_workload(Context& context, Subject& subject) {
 // A token names its recording and the model by one checksum.
 std::pair<Recording, FileModel> recording_of(const std::string& image_folder,
                                              const explain::Replay& replay) {
-    for (const char* name : {kRecordingFile, kSecondRecordingFile}) {
-        const std::string path = joined(image_folder, name);
-        if (name == kSecondRecordingFile && !std::filesystem::exists(path)) break;
+    for (size_t number = 1;; ++number) {
+        const std::string path = recording_path(image_folder, number);
+        if (number > 1 && !std::filesystem::exists(path)) break;
         Recording recording = load(path);
         for (const FileModel model : {FileModel::posix, FileModel::ext4})
             if (replay.workload == checksum_of(recording, model))
@@ -170,6 +181,7 @@ Report run_here(const Places& places, Subject& subject, const DirectoryOptions& 
     try {
         report = test_workload(context, subject);
     } catch (const NotModelled& reason) {
+        report.violations = std::move(context.violations);
         Violation& misuse = report.violations.emplace_back();
         misuse.kind = ViolationKind::misuse;
         misuse.what = reason.what();

@@ -31,7 +31,8 @@ class Subject {
     virtual ~Subject() = default;
 
     // These two run in traced children, write to the descriptor `output`, and return an exit code.
-    virtual int work(int output) = 0;
+    // A workload that is restarted has printed something before.
+    virtual int work(std::string_view printed, int output) = 0;
     virtual int recover(const std::string& image, std::string_view printed, int output) = 0;
     // If it does not, the result of one recovery serves all crash points with the same state.
     virtual bool recovery_reads_output() const = 0;

@@ -52,6 +52,7 @@ svg text.small { fill: var(--faint); font-size: 10px; }
 .blamed { fill: none; stroke: var(--crash); stroke-width: 3; }
 .same { fill: var(--page); stroke: var(--faint); } svg text.unknown { fill: var(--faint); }
 .flush, .deciding { fill: var(--ink); } .fence { stroke: var(--ink); stroke-width: 1.5; }
+.failed { stroke: var(--crash); stroke-width: 2; stroke-dasharray: 2 3; }
 .crash { stroke: var(--crash); stroke-width: 4; stroke-dasharray: 9 3; }
 svg text.crashed { fill: var(--crash); font-weight: 700; }
 .operation path { fill: none; stroke: var(--ink); stroke-width: 1.6; }
@@ -176,7 +177,8 @@ class Picture {
 
   private:
     static bool is_fence(const Trace::Event& event) {
-        return event.kind == Trace::Kind::fence || event.kind == Trace::Kind::sync;
+        return event.kind == Trace::Kind::fence || event.kind == Trace::Kind::sync ||
+               event.kind == Trace::Kind::failure;
     }
     static bool is_operation(const Trace::Event& event) {
         return event.kind == Trace::Kind::begin || event.kind == Trace::Kind::acknowledge ||
@@ -354,7 +356,8 @@ class Picture {
     std::string fence(size_t i) const {
         const int x = x_of(i);
         const auto line = at({{"x1", x}, {"y1", kTop - 4}, {"x2", x}, {"y2", bottom_}});
-        return "<g>" + title(event(i).where) + "<line class=\"fence\"" + line +
+        const char* const style = event(i).kind == Trace::Kind::failure ? "failed" : "fence";
+        return "<g>" + title(event(i).where) + "<line class=\"" + style + "\"" + line +
                "/><rect class=\"hit\"" +
                at({{"x", x - 4}, {"y", kTop - 4}, {"width", 8}, {"height", bottom_ - kTop + 4}}) +
                "/></g>\n";
@@ -460,6 +463,7 @@ std::string legend(bool of_files) {
     item("<circle class=\"blamed\" cx=\"13\" cy=\"8\" r=\"6\"/>", nullptr, "blamed call");
     item("<path class=\"flush\" d=\"M8 4h10l-5 9z\"/>", "flush");
     item("<path stroke=\"currentColor\" d=\"M13 0v16\"/>", "fence or sync", "sync");
+    item("<path class=\"failed\" d=\"M13 0v16\"/>", nullptr, "failed call, kill or restart");
     item("<g class=\"operation\"><path d=\"M9 3v10l8 -5z\"/></g>", "operation begins",
          "operation begins");
     item("<g class=\"operation\"><path d=\"M8 8l4 5l7 -10\"/></g>",

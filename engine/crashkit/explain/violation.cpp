@@ -39,24 +39,6 @@ std::string without_line(std::string order) {
     return order;
 }
 
-// Without words that hold a digit: numbers, and what is written in hex.
-std::string without_data(const std::string& text) {
-    std::string out, word;
-    bool is_data = false;
-    for (const char letter : text + ' ') {
-        const auto code = static_cast<unsigned char>(letter);
-        if (std::isalnum(code) != 0) {
-            word += letter;
-            is_data = is_data || std::isdigit(code) != 0;
-            continue;
-        }
-        out += (is_data ? "" : word) + letter;
-        word.clear();
-        is_data = false;
-    }
-    return out;
-}
-
 // Without the numbers behind one of these words.
 std::string without_numbers(const std::string& text, const std::vector<std::string>& words) {
     std::string out;
@@ -68,9 +50,37 @@ std::string without_numbers(const std::string& text, const std::vector<std::stri
     return out;
 }
 
+// Others fit any failure of their call: the words must say what failed.
+bool names_two_calls(const std::string& order) {
+    const std::string before = " must be durable before ";
+    const size_t at = order.find(before);
+    return at != order.npos && order.find("what was durable or", at) == order.npos;
+}
+
+}  // namespace
+
+// Without words that hold a digit: numbers, and what is written in hex.
+std::string without_data(const std::string& text, const char* mark) {
+    std::string out, word;
+    bool is_data = false;
+    for (const char letter : text + ' ') {
+        const auto code = static_cast<unsigned char>(letter);
+        if (std::isalnum(code) != 0) {
+            word += letter;
+            is_data = is_data || std::isdigit(code) != 0;
+            continue;
+        }
+        out += (is_data ? mark : word) + letter;
+        word.clear();
+        is_data = false;
+    }
+    out.pop_back();
+    return out;
+}
+
 // Without what stands in quotes, which are data. An apostrophe inside of a word is none; one behind
 // the letter by which a language marks bytes is (b'...').
-std::string without_quoted(const std::string& text) {
+std::string without_quoted(const std::string& text, const char* mark) {
     const auto is_letter = [&](size_t at) {
         return at < text.size() && std::isalnum(static_cast<unsigned char>(text[at])) != 0;
     };
@@ -84,19 +94,12 @@ std::string without_quoted(const std::string& text) {
         if (text[at] != '\'' || (at > 0 && is_letter(at - 1) && !is_mark(at - 1))) continue;
         size_t end = text.find('\'', at + 1);
         while (end != text.npos && is_letter(end + 1)) end = text.find('\'', end + 1);
-        if (end != text.npos) at = end;
+        if (end == text.npos) continue;
+        at = end;
+        out += mark;
     }
     return out;
 }
-
-// Others fit any failure of their call: the words must say what failed.
-bool names_two_calls(const std::string& order) {
-    const std::string before = " must be durable before ";
-    const size_t at = order.find(before);
-    return at != order.npos && order.find("what was durable or", at) == order.npos;
-}
-
-}  // namespace
 
 bool differ_in_data_alone(const std::string& one, const std::string& other) {
     const auto words = [](const std::string& what) { return without_data(without_quoted(what)); };
@@ -152,6 +155,7 @@ std::string details_of(const crash::Violation& violation) {
     if (!violation.order.empty()) text += "  order: " + violation.order + "\n";
     if (!violation.source.empty()) text += "  source: " + violation.source + "\n";
     if (!violation.fix.empty()) text += "  fix tried: " + violation.fix + "\n";
+    if (!violation.cause.empty()) text += "  cause: " + violation.cause + "\n";
     text += "  replay: " + violation.replay + "\n";
     if (!violation.image_file.empty()) text += "  image: " + violation.image_file + "\n";
     if (!violation.page_file.empty()) text += "  page: " + violation.page_file + "\n";
@@ -208,7 +212,8 @@ JsonObject json_of(const crash::Violation& violation) {
         .raw("image", file(violation.image_file))
         .raw("page", file(violation.page_file))
         .add("not_written", violation.not_written)
-        .add("source", violation.source);
+        .add("source", violation.source)
+        .add("cause", violation.cause);
 }
 
 }  // namespace cinnabar::explain

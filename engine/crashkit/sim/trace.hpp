@@ -19,7 +19,7 @@ enum class LineState : uint8_t { clean, dirty, in_flight, durable };
 LineState state_of(const PendingLine& pending, Domain domain);
 
 struct Trace {
-    enum class Kind : uint8_t { store, flush, fence, sync, begin, acknowledge, print };
+    enum class Kind : uint8_t { store, flush, fence, sync, begin, acknowledge, print, failure };
 
     struct Change {
         uint64_t line = 0;

@@ -277,6 +277,9 @@ struct Violation {
     // Set by a directory test: the functions and source lines of the calls that `order` names, if
     // the program has debug information.
     std::string source;
+    // Set by a directory test: one line that stays the same from run to run. It has the message
+    // without its data, the lost call, and the failure or crash that came before.
+    std::string cause;
 };
 
 // What no image shows, or does not need to: found by watching alone. No violation by itself.
@@ -319,12 +322,19 @@ struct Report {
     // many times the workload was run again with a failing call.
     std::string rounds;
     uint64_t failing_runs = 0;
+    // With DirectoryOptions::accepted: a violation for each cause that an entry has matched, and
+    // the entries that have matched none. Neither affects clean().
+    std::vector<Violation> accepted;
+    std::vector<std::string> unmatched;
 
     bool clean() const { return violations.empty(); }
     std::string text() const;  // for people, several lines
     // One document, in UTF-8; "schema": 1. A byte of somebody's that is part of no UTF-8 stands as
     // one of the letters U+F780 to U+F7FF, of which it is the low half.
     std::string json() const;
+    // JUnit XML, with a test case for each violation and one for the run. An accepted violation
+    // and an unmatched entry are skipped cases.
+    std::string junit() const;
 };
 
 // Runs the workload, and at each crash point (before each fence, where an operation begins or is

@@ -17,6 +17,7 @@
 #include <functional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "cinnabar/crash.hpp"
 #include "cinnabar/result.hpp"
@@ -32,13 +33,20 @@ enum class FileModel : uint8_t {
 // the directory's initial content, which is written back into the directory. It may end with an
 // error or an exception, but must not acknowledge what a crash can then lose.
 struct FailingCalls {
-    bool syncs = false;    // EIO and ENOSPC
-    bool writes = false;   // ENOSPC, EIO and a short write
+    bool syncs = false;    // EIO and ENOSPC, also of synchronous writes; the data may vanish
+    bool writes = false;   // ENOSPC, EIO, a short write and a full disk; fallocate too
     bool renames = false;  // EIO and ENOSPC
     // If there are more failures to try, calls that look alike share these runs.
     uint64_t runs_max = 50;
+    // The workload is killed before one of those calls, and restarted.
+    bool kills = false;
+    // The workload is also restarted after a run with a failed call. A restart keeps the page
+    // cache, so nothing becomes durable. The history goes on, and CINNABAR_RESTARTED is set.
+    bool restarts = false;
+    // The runs go on after a violation, and each cause is reported once.
+    bool keeps_going = false;
 
-    bool any() const { return syncs || writes || renames; }
+    bool any() const { return syncs || writes || renames || kills; }
 };
 
 struct DirectoryOptions {
@@ -69,6 +77,13 @@ struct DirectoryOptions {
     // Searches the recording that an earlier run of this build left in the image folder. The
     // workload does not run, and need not be set.
     bool uses_recording = false;
+    // Completes the four rounds of likely images and one pass of the deep search, within the limits
+    // of `search` on images, and ignores search_time_max. The verdict then does not depend on the
+    // machine's speed, unless the workload or a recovery reaches its own time limit.
+    bool completes_rounds = false;
+    // Known violations, each as its Violation::cause, in which * stands for any text. They go to
+    // Report::accepted, and end no search.
+    std::vector<std::string> accepted = {};
 };
 
 // Runs test.workload in a traced process, and leaves the directory as its first run does. The
@@ -83,11 +98,11 @@ struct DirectoryOptions {
 // Errors: invalid_argument (a function is missing, test.recover is set, an option is out of range,
 // the directories overlap, the data exceeds bytes_max, the recovery writes through a link out of
 // its copy, it fails without a crash both before and after the workload, parallel recoveries
-// collide, failing calls could not restore the directory, the workload does not repeat its calls,
-// or the recording is of another build, directory or sector size); not_found (the directory or the
-// recording does not exist, or the workload changed nothing); corrupt (the recording); io (the
-// system forbids ptrace or seccomp, a file cannot be read or written, a recovery finds no space in
-// its copy, or the oracle died).
+// collide, failing calls could not restore the directory, the workload does not repeat its calls
+// or cannot run twice, or the recording is of another build, directory or sector size); not_found
+// (the directory or the recording does not exist, or the workload changed nothing); corrupt (the
+// recording); io (the system forbids ptrace or seccomp, a file cannot be read or written, a
+// recovery finds no space in its copy, or the oracle died).
 Result<Report> run_directory(const std::string& directory, const Test& test,
                              const DirectoryOptions& options = {});
 

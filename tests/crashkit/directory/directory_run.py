@@ -21,6 +21,9 @@ CHECK_REPLACED = """f() { for x in "$1"/file?; do case $(cat "$x") in old|new) ;
 # The file `log` has a line "put" for each line of output.
 CHECK_PUTS = """f() { [ "$(grep -ac put "$1/log")" -ge "$(wc -l)" ] ||
     { echo "an acknowledged put is lost"; exit 1; }; }; f"""
+# The file `log` has each line of output.
+CHECK_LINES = """f() { while read -r x; do grep -aqx "$x" "$1/log" ||
+    { echo "'$x' is lost"; exit 1; }; done; }; f"""
 FAIL = ("--fail", "sync,write,rename", "--fail-runs", "100" if FULL else "4")
 PYTHON = "/usr/bin/python3 -S"  # Unlike a user's own Python, every user can run it.
 

@@ -45,11 +45,14 @@ class FailingCalls(DirectoryRun):
         self.put(VIOLATION, "view[at:at + 4] = b'put\\n'; retried(view.flush)", "sync")
 
     def test_writing_the_page_again_does(self):
-        self.assertIn("failing calls: 4 of 4", self.put(OK, "retried(write, sync)", "sync"))
-        self.put(OK, "write(); retried(lambda: os.pwrite(log, b' ', at + 4000), sync)", "sync")
+        self.assertIn("failing calls: 6 of 6", self.put(OK, "retried(write, sync)", "sync"))
+        # Writing another part of the page helps only while the page is in the cache.
+        self.put(VIOLATION, "write(); retried(lambda: os.pwrite(log, b' ', at + 4000), sync)",
+                 "sync")
+        self.assertIn("left the page cache", self.report()["violations"][0]["where"])
 
     def test_a_workload_may_stop(self):
-        self.assertIn("failing calls: 10 of 10", self.put(OK, "write(); sync()", "sync,write"))
+        self.assertIn("failing calls: 16 of 16", self.put(OK, "write(); sync()", "sync,write"))
 
     def test_a_short_write(self):
         for call in ("pwrite(log, b'put\\n', at)", "pwritev(log, [b'put\\n'], at)",
@@ -69,7 +72,7 @@ class FailingCalls(DirectoryRun):
         self.shell(": > db/log")
         self.crash(OK, "mkdir db/once; while read x; do echo $x >> db/log; sync db/log; echo ok; "
                    "done", CHECK_PUTS, "--fail", "sync", "--fail-runs", "3", input="put\nput\n")
-        self.assertRegex(self.report()["rounds"], "failing calls: 3 of 4.* .see --fail-runs")
+        self.assertRegex(self.report()["rounds"], "failing calls: 3 of 6.* .see --fail-runs")
         self.assertEqual((self.db / "log").read_text(), "put\nput\n")
 
     def test_a_wait_for_the_end_of_the_input_is_announced(self):
@@ -101,7 +104,7 @@ class FailingCalls(DirectoryRun):
     def test_a_workload_that_does_not_repeat_its_calls(self):
         text = self.crash(USAGE, "mkdir outside; echo put > db/log; sync db/log", "ls",
                           "--fail", "sync")
-        self.assertIn("does not repeat its calls: 2 of 2 further runs", text)
+        self.assertIn("does not repeat its calls: 3 of 3 further runs", text)
         self.assertEqual((self.db / "log").read_text(), "put\n")
 
     def test_a_directory_that_cannot_be_restored_is_refused(self):

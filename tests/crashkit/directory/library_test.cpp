@@ -154,7 +154,7 @@ TEST_F(DirectoryLibrary, AWorkloadMayThrowAfterAFailedCall) {
                               prefix_of_appends())
                               .value();
     EXPECT_TRUE(report.clean()) << report.text();
-    EXPECT_EQ(report.failing_runs, 3U);
+    EXPECT_EQ(report.failing_runs, 5U);
 }
 
 TEST_F(DirectoryLibrary, AFaultOfTheWorkloadOrOracleIsReported) {

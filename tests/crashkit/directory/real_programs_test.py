@@ -8,7 +8,7 @@ import sys
 import time
 import unittest
 
-from directory_run import CHECK_REPLACED, FULL, OK, VIOLATION, DirectoryRun
+from directory_run import CHECK_REPLACED, FULL, OK, PYTHON, VIOLATION, DirectoryRun
 
 STORES, STATIC_WRITER = os.environ["STORES"], os.environ["STATIC_WRITER"]
 
@@ -88,6 +88,35 @@ class RealPrograms(DirectoryRun):
 
     def test_lmdb_nosync_is_found(self):
         self.assertIn("write to 'data.mdb'", self.lmdb(VIOLATION, "nosync"))
+
+    def expect_a_false_failure(self, workload, check, *options, images="2"):
+        self.crash(VIOLATION, workload, check, "--fail", "sync", "--complete", "--images", images,
+                   "--recovery-crashes", "0", "--violations", "1", *options)
+        violation, = self.report()["violations"]
+        self.assertEqual(violation["what"], "a failed commit has taken effect")
+        return violation["where"]
+
+    def test_lmdb_keeps_a_failed_commit(self):
+        """It takes its meta page back without a sync, so that write has to be lost."""
+        self.shell(f"{STORES} lmdb create - db")
+        self.assertIn("failed synchronous write", self.expect_a_false_failure(
+            f"{STORES} lmdb write report db", f"{STORES} lmdb check report", images="20"))
+
+    def test_leveldb_keeps_a_failed_commit(self):
+        self.shell(f"{STORES} leveldb create - db")
+        self.assertIn(".log'", self.expect_a_false_failure(
+            f"{STORES} leveldb write report db", f"{STORES} leveldb check report", "--restart"))
+
+    def test_sqlite_wal_keeps_a_failed_commit(self):
+        self.shell("sqlite3 db/db 'pragma journal_mode=wal; create table t(x)'")
+        self.write("w.py", """
+            import os, sqlite3
+            db = sqlite3.connect("db/db", isolation_level=None)
+            try: db.execute("insert into t values(?)", [os.getpid()])
+            except sqlite3.Error: os.write(1, b"%d\\n" % os.getpid())""")
+        check = """f() { read -r x || exit 0; sqlite3 "$1/db" 'select x from t' | grep -qx $x ||
+            exit 0; echo "a failed commit has taken effect"; exit 1; }; f"""
+        self.assertIn("'db-wal'", self.expect_a_false_failure(f"{PYTHON} w.py", check, "--restart"))
 
     def replace(self, code, sync, *options):
         self.shell("printf old > db/file0")

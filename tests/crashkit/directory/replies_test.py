@@ -1,10 +1,11 @@
 """cinnabar crash run --dir: a client's output counts from the reply that led to it."""
+import shutil
 import unittest
 
-from directory_run import CHECK_PUTS, FULL, OK, PYTHON, VIOLATION, DirectoryRun
+from directory_run import CHECK_PUTS, FULL, OK, PYTHON, VIOLATION, DirectoryRun, manual_example
 
 PRELUDE = """
-import mmap, os, select, signal, socket, sys
+import fcntl, mmap, os, select, signal, socket, sys
 def put():
     log = os.open("db/log", os.O_WRONLY | os.O_APPEND)
     os.write(log, b"put\\n")
@@ -36,6 +37,10 @@ def serve(body):
 def read_late(reply, count):
     select.select([finished[0]], [], [])
     os.read(reply, count)
+def is_free(lock, file):
+    try: lock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except OSError: return False
+    return True
 def acknowledge():
     os.write(1, b"stored\\n")
 """
@@ -86,6 +91,21 @@ time.sleep(0.1)
 os._exit(0)
 """
 
+ASYNCIO_CLIENT = """
+    import asyncio
+    async def main():
+        reader, writer = await asyncio.open_unix_connection("sock")
+        writer.write(b"GET /put HTTP/1.0\\r\\n\\r\\n")
+        await reader.readuntil(b"OK\\n")
+        print("stored")
+    asyncio.run(main())
+"""
+
+NODE_CLIENT = """
+    require("http").get({socketPath: "sock", path: "/put"},
+                        reply => reply.resume().on("end", () => console.log("stored")));
+"""
+
 
 class Replies(DirectoryRun):
     def run_script(self, code, script, kind="unix", *options):
@@ -115,6 +135,48 @@ class Replies(DirectoryRun):
                 script = LATE % f"log := put(), os.write(out, b'OK'), os.fsync(log), {later}"
                 self.run_script(VIOLATION, script.replace("os.read(serve(", "read_late(serve("))
 
+    def test_what_the_client_does_by_itself_hides_nothing(self):
+        script = LATE % "log := put(), os.write(out, b'OK'), os.fsync(log)"
+        for own in ("os.eventfd_write(e := os.eventfd(0), 1); os.eventfd_read(e)",
+                    "socket.socket(socket.AF_UNIX).connect_ex('missing')",
+                    "fcntl.flock(open('own', 'w'), fcntl.LOCK_EX)"):
+            with self.subTest(own):
+                self.run_script(VIOLATION, script.replace("acknowledge()", f"{own}; acknowledge()"))
+
+    def test_a_line_of_the_server_hides_nothing_and_stays_whole(self):
+        check = """f() { said=$(cat); case $said in *served*stored*done*) exit 3;;
+            *stored*) grep -aq put "$1/log" || { echo "lost: $said."; exit 1; }; esac; }; f"""
+        begin, end = "os.write(1, b'served')", "os.write(1, b' done\\n')"
+        for code, steps in ((VIOLATION, f"os.write(out, b'OK'), os.fsync(log), {begin}, {end}"),
+                            (OK, f"os.fsync(log), {begin}, os.write(out, b'OK'), {end}")):
+            (self.db / "log").write_text("")
+            self.write("w.py", PRELUDE + LATE % f"log := put(), {steps}")
+            text = self.crash(code, f"{PYTHON} w.py unix", check, "--fixes", "0")
+            self.assertEqual("lost: stored." in text, code == VIOLATION)
+
+    def test_a_lock_tells_of_the_sync_and_the_verdict_says_so(self):
+        for lock, ends in (("lockf", "fcntl.lockf(f, fcntl.LOCK_UN)"), ("flock", "f.close()"),
+                           ("lockf", "os.kill(os.getpid(), 9)")):
+            with self.subTest(ends):
+                self.assertIn("a sync followed a reply", self.run_script(OK, f"""
+mine = open('lock', 'w')
+os.read(serve(lambda out: (fcntl.{lock}(f := open('lock', 'a'), fcntl.LOCK_EX), log := put(),
+                           os.write(out, b'OK'), os.fsync(log), {ends}, os.read(out, 1))), 2)
+while not is_free(fcntl.{lock}, mine): pass
+acknowledge()"""))
+
+    def test_the_server_of_the_manual_with_event_loops_as_clients(self):
+        faulty = manual_example("server")[0].split("<<'END'\n")[1].split("END\n")[0]
+        correct = faulty.replace("client.send", "os.fsync(log); client.send")
+        self.write("client.py", ASYNCIO_CLIENT)
+        self.write("client.js", NODE_CLIENT)
+        for client in [f"{PYTHON} -u client.py"] + ["node client.js"] * bool(shutil.which("node")):
+            for code, server in ((VIOLATION, faulty), (OK, correct)) * (20 if FULL else 1):
+                with self.subTest(client=client, code=code):
+                    (self.db / "log").write_text("")
+                    self.write("server.py", server.replace("data/", "db/"))
+                    self.crash(code, f"{PYTHON} server.py && {client}", CHECK_PUTS, "--fixes", "0")
+
     def test_it_can_be_switched_off(self):
         script = LATE % "log := put(), os.write(out, b'OK'), os.fsync(log)"
         self.assertIn("use --printed-only", self.run_script(VIOLATION, script))
@@ -130,6 +192,15 @@ class Replies(DirectoryRun):
                  "while not os.stat('file')[6]: pass"),
                 ("os.truncate('file', 1)", "os.truncate('file', 0)",
                  "while os.stat('file')[6]: pass"),
+                ("f = os.open('one', os.O_RDWR | os.O_CREAT)", "os.write(f, b'1')",
+                 "while not os.pread(f, 1, 0): pass"),
+                ("f = os.open('two', os.O_RDWR | os.O_CREAT)", "os.write(f, b'1')",
+                 "while not os.lseek(f, 0, os.SEEK_END): pass"),
+                ("e = os.eventfd(0)", "os.eventfd_write(e, 1)", "os.eventfd_read(e)"),
+                ("s = socket.socket(); s.bind(('127.0.0.1', 0))", "s.listen()",
+                 "while socket.socket().connect_ex(s.getsockname()): pass"),
+                ("s = socket.create_server(('127.0.0.1', 0))",
+                 "socket.create_connection(s.getsockname())", "s.accept()"),
                 ("m = mmap.mmap(-1, 1)", "m.write(b'1')", "while not m[0]: pass"),
                 ("signal.pthread_sigmask(0, [10])", "os.kill(os.getppid(), 10)",
                  "signal.sigwait([10])")):

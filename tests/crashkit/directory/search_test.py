@@ -24,7 +24,7 @@ class Search(DirectoryRun):
 
     def test_a_rare_call_is_reached_before_the_frequent_ones_are_exhausted(self):
         check = 'f() { echo >> seen; grep -qxE "a{2000}|b{2000}" "$1/meta"; }; f'
-        for fault, order in (("os.ftruncate(meta, 0); os.write(meta, b'a' * 2000)", "must be"),
+        for fault, order in (("os.ftruncate(meta, 0); os.write(meta, b'a' * 2000)", "no sync"),
                              ("os.write(meta, b'b' * 2000)", "is torn")):
             self.shell("rm -f seen; : > db/log")
             (self.db / "meta").write_text("a" * 2000)
@@ -107,7 +107,12 @@ class Search(DirectoryRun):
                 '[ -s "$1/file0" ] || { echo empty; exit 1; }; }; f'
         self.crash(VIOLATION, "rm db/file0; seq 900 > db/file0; sync db/file0 db", check)
         missing = [one for one in self.report()["violations"] if one["what"] == "missing"]
-        self.assertIn("the violation remains", missing[0]["fix"])
+        self.assertRegex(missing[0]["fix"], "^with 'file0' written under a temporary name")
+        self.shell("echo 0 | tee db/a db/b")
+        self.crash(VIOLATION, "echo 1 1<> db/a; echo 1 1<> db/b",
+                   'f() { cmp -s "$1/a" "$1/b"; }; f')
+        for one in self.report()["violations"]:
+            self.assertIn("the violation remains", one["fix"])
 
     def test_two_syncs_are_tried_together(self):
         self.crash(VIOLATION, "cd db; printf new > note; echo note",

@@ -80,8 +80,8 @@ class Servers(DirectoryRun):
         return self.verdict(code, f"{AS_SERVER} sh -e use", f"{AS_SERVER} sh -e check", *options)
 
     @unittest.skipUnless(FULL, "it takes minutes")
-    def test_postgres_is_clean_even_if_syncs_fail(self):
-        self.postgres(OK, "on", "--fail", "sync")
+    def test_postgres_is_clean_even_if_calls_fail(self):
+        self.postgres(OK, "on", "--fail", "sync,write")
         self.assertGreater(self.report()["failing_runs"], 40)
 
     @unittest.skipUnless(FULL, "it takes a minute")

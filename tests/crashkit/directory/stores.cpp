@@ -3,13 +3,16 @@
 //   stores leveldb|lmdb write|create|check FLAG DIRECTORY
 //
 // A writer prints the number of records that it has made durable. A check exits with 1 unless the
-// store holds an unbroken series of records that is at least as long.
+// store holds an unbroken series of records that is at least as long. With the flag
+// "report", a writer prints the key of a commit that fails and stops, and a check exits with 1 if
+// it finds that key.
 #include <leveldb/db.h>
 #include <leveldb/env.h>
 #include <lmdb.h>
 
 #include <cstdio>
 #include <cstdlib>
+#include <iostream>
 #include <memory>
 #include <string>
 #include <utility>
@@ -98,6 +101,29 @@ void run_leveldb(const std::string& verb, const std::string& directory) {
                   " earlier puts are lost");
 }
 
+void report_failure(const std::string& key) {
+    std::cout << key << std::endl;
+    std::exit(1);
+}
+
+// Each run has keys of its own.
+std::string key_of_this_run(int record) {
+    return key_of(record) + (std::getenv("CINNABAR_RESTARTED") == nullptr ? "" : "r");
+}
+
+void report_leveldb(const std::string& verb, const std::string& directory) {
+    leveldb::DB* opened = nullptr;
+    if (!leveldb::DB::Open({}, directory, &opened).ok()) return;
+    const std::unique_ptr<leveldb::DB> store(opened);
+    leveldb::WriteOptions how;
+    how.sync = true;
+    for (int record = 0; record < 2 && verb == "write"; ++record)
+        if (const std::string key = key_of_this_run(record); !store->Put(how, key, "value").ok())
+            report_failure(key);
+    for (std::string key, value; verb == "check" && std::cin >> key;)
+        if (store->Get({}, key, &value).ok()) violation("a failed commit has taken effect");
+}
+
 void check_lmdb(int result) {
     if (result != 0) violation(std::string("LMDB: ") + mdb_strerror(result));
 }
@@ -141,13 +167,31 @@ void read_lmdb(MDB_env* store) {
         violation(std::to_string(records) + " of " + std::to_string(promised) + " records exist");
 }
 
+void report_lmdb(const std::string& verb, MDB_env* store) {
+    MDB_txn* transaction = nullptr;
+    MDB_dbi table = 0;
+    check_lmdb(mdb_txn_begin(store, nullptr, 0, &transaction));
+    check_lmdb(mdb_dbi_open(transaction, nullptr, 0, &table));
+    std::string key = key_of_this_run(0), failed;
+    MDB_val key_view = view_of(key), value = key_view;
+    if (verb == "write") check_lmdb(mdb_put(transaction, table, &key_view, &value, 0));
+    if (verb == "check" && std::cin >> failed &&
+        mdb_get(transaction, table, &key_view, &value) == 0)
+        violation("a failed commit has taken effect");
+    if (mdb_txn_commit(transaction) != 0) report_failure(key);
+}
+
 void run_lmdb(const std::string& verb, const std::string& flag, const std::string& directory) {
     const unsigned flags = flag == "writemap" ? MDB_WRITEMAP : flag == "nosync" ? MDB_NOSYNC : 0;
     MDB_env* store = nullptr;
     check_lmdb(mdb_env_create(&store));
     check_lmdb(mdb_env_open(store, directory.c_str(), flags, 0644));
-    if (verb == "write") write_lmdb(store);
-    if (verb == "check") read_lmdb(store);
+    if (flag == "report")
+        report_lmdb(verb, store);
+    else if (verb == "write")
+        write_lmdb(store);
+    else if (verb == "check")
+        read_lmdb(store);
     mdb_env_close(store);
 }
 
@@ -155,7 +199,9 @@ void run_lmdb(const std::string& verb, const std::string& flag, const std::strin
 
 int main(int count, char** words) {
     if (count != 5) return 3;
-    if (std::string(words[1]) == "leveldb")
+    if (std::string(words[1]) == "leveldb" && std::string(words[3]) == "report")
+        report_leveldb(words[2], words[4]);
+    else if (std::string(words[1]) == "leveldb")
         run_leveldb(words[2], words[4]);
     else
         run_lmdb(words[2], words[3], words[4]);

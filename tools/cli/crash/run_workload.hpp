@@ -41,8 +41,13 @@ struct RunRequest {
     uint64_t sector_bytes = 512;
     uint64_t seconds = 0;  // The time budget of the search; 0 selects the mode's default.
     uint32_t jobs = 1;
-    std::vector<std::string> failing_calls;  // "sync", "write" and "rename"
+    std::vector<std::string> failing_calls;  // "sync", "write", "rename" and "kill"
     uint64_t failing_runs = 50;
+    bool restarts = false;
+    bool keeps_going = false;
+    bool completes_rounds = false;
+    std::string accepted_file;
+    std::string junit_file;
     bool is_printed_only = false;
     bool uses_recording = false;
     std::vector<std::string> workload;

@@ -21,6 +21,7 @@
 #include "crashkit/explain/page.hpp"
 #include "crashkit/explain/violation.hpp"
 #include "folder.hpp"
+#include "harness/results_file.hpp"
 #include "interruption.hpp"
 #include "old_report.hpp"
 #include "option_checks.hpp"
@@ -182,11 +183,11 @@ std::string replay_command(const RunRequest& verb, const crash::Report& report, 
 }
 
 // As people see it: the whole command in the place of the line that names an image.
-std::string text_of(const RunRequest& verb, crash::Report report) {
+crash::Report with_commands(const RunRequest& verb, crash::Report report) {
     for (size_t i = 0; i < report.violations.size(); ++i)
         if (std::string& replay = report.violations[i].replay; !replay.empty())
             replay = replay_command(verb, report, i);
-    return report.text();
+    return report;
 }
 
 // The workload's process has written them, and knew neither.
@@ -281,8 +282,14 @@ void leave_mark(const RunRequest& verb) {
 // The workload has run.
 ExitCode deliver(const RunRequest& verb, const crash::Report& report) {
     const std::string& wrong = report.workload_end;
-    if (verb.json_file != "-") put(inert(text_of(verb, report), LineBreaks::kept));
+    const crash::Report shown = with_commands(verb, report);
+    if (verb.json_file != "-") put(inert(shown.text(), LineBreaks::kept));
     if (const ExitCode code = write_results(report.json(), verb.json_file); code != ExitCode::ok)
+        return code;
+    const bool has_verdict =
+        !report.clean() || !verb.directory.empty() || !text_of_file(verb.note("second.txt"));
+    if (const ExitCode code = write_results(shown.junit(), has_verdict ? verb.junit_file : "");
+        code != ExitCode::ok)
         return code;
     if (report.clean()) return no_violation(verb, wrong);
     if (!wrong.empty()) say(wrong);
@@ -342,9 +349,27 @@ ExitCode crash_directory(const RunRequest& verb) {
     return report ? deliver(verb, *report) : end_with(report.error(), false);
 }
 
+// A run that ends without a report must not leave the passing one of an earlier run.
+Result<void> begin_junit(const RunRequest& verb) {
+    const std::string& path = verb.junit_file;
+    if (path.empty() || !verb.replay.empty()) return {};
+    const auto is_same = [&](const std::string& other) {
+        return !other.empty() && crash::without_links(std::filesystem::absolute(other)) ==
+                                     crash::without_links(std::filesystem::absolute(path));
+    };
+    std::error_code ignored;
+    if (path == "-" || path == "--" || std::filesystem::is_other(path, ignored) ||
+        is_same(verb.file) || is_same(verb.json_file) || is_same(verb.accepted_file))
+        return fail(Errc::invalid_argument, "--junit: name a regular file of its own");
+    crash::Report unfinished;
+    unfinished.workload_end = "there is no verdict; see the standard error of cinnabar";
+    return bench::write_results_file(path, unfinished.junit());
+}
+
 ExitCode crash_run(const RunRequest& verb) {
     const Interruption interruption;
     remove_old_report(verb);
+    if (const auto begun = begin_junit(verb); !begun) return end_with(begun.error(), false);
     if (verb.file.empty() && verb.directory.empty())
         return end_with(
             Error{Errc::invalid_argument, "--dir or --file is required; see --help", {}, {}},
@@ -465,17 +490,32 @@ void add_directory_options(CLI::App& app, RunRequest& verb, CLI::Option* directo
     auto* failing =
         app.add_option(
                "--fail", verb.failing_calls,
-               "Run the workload again for each of these calls, and make that call fail; DIR is "
-               "rewritten before each run")
+               "Run the workload again for each of these calls, and make that call fail, or kill "
+               "and restart the workload there; DIR is rewritten before each run")
             ->needs(directory)
             ->delimiter(',')
             ->allow_extra_args(false)
-            ->transform(
-                CLI::IsMember({"sync", "write", "rename"}, CLI::ignore_case).description(""))
-            ->type_name("sync,write,rename");
+            ->transform(CLI::IsMember({"sync", "write", "rename", "kill"}, CLI::ignore_case)
+                            .description(""))
+            ->type_name("sync,write,rename,kill");
     app.add_option("--fail-runs", verb.failing_runs, "Maximum number of runs for --fail [50]")
         ->needs(failing)
         ->check(number_from(1));
+    app.add_flag("--restart", verb.restarts,
+                 "After each failing call, run the workload once more with the page cache intact")
+        ->needs(failing);
+    app.add_flag("--keep-going", verb.keeps_going,
+                 "Go on with --fail after a violation, and report each cause once")
+        ->needs(failing);
+    app.add_flag("--complete", verb.completes_rounds,
+                 "Complete the rounds of the search however long that takes, so that the verdict "
+                 "is the same on every machine")
+        ->needs(directory);
+    app.add_option("--accept", verb.accepted_file,
+                   "Known violations that do not fail the run: one line 'cause' of a report each")
+        ->needs(directory)
+        ->check(not_empty())
+        ->type_name("FILE");
     auto* printed_only =
         app.add_flag("--printed-only", verb.is_printed_only,
                      "Count output from when it is printed, and not from the reply that led to it")
@@ -508,6 +548,7 @@ void add_crash_run(CLI::App& program, Chosen& chosen) {
         ->check(not_empty())
         ->type_name("CMD");
     add_search_options(*app, *verb);
+    app->get_option("--complete")->excludes("--seconds");
     app->add_option("--milliseconds", verb->milliseconds, "Timeout for one recovery [10000]")
         ->check(number_from(1));
     add_size_option(*app, "--memory", verb->memory_bytes, "Memory limit for one recovery [1G]");
@@ -527,6 +568,9 @@ void add_crash_run(CLI::App& program, Chosen& chosen) {
     app->add_option("--json", verb->json_file,
                     "Write the report to FILE ('-': standard output), removing an earlier one")
         ->type_name("FILE");
+    app->add_option("--junit", verb->junit_file, "Write the report to FILE as JUnit XML")
+        ->check(not_empty())
+        ->type_name("FILE");
     app->add_option("--page", verb->page_folder, "Write an HTML page for each violation to DIR")
         ->type_name("DIR");
     auto* replay =
@@ -542,7 +586,8 @@ void add_crash_run(CLI::App& program, Chosen& chosen) {
     image->needs(replay);
     app->add_option("workload", verb->workload, "The program to test and its arguments, after '--'")
         ->type_name("WORKLOAD");
-    run_when_chosen(*app, chosen, [verb] {
+    run_when_chosen(*app, chosen, [verb, app] {
+        if (verb->completes_rounds && app->count("--images") == 0) verb->images = UINT32_MAX;
         // The workload may go elsewhere.
         for (std::string* path : {&verb->file, &verb->directory, &verb->image_folder,
                                   &verb->page_folder, &verb->replayed_file})

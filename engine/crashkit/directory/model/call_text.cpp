@@ -25,6 +25,7 @@ Wording wording_of(const Recording& recording, const Call& call) {
         case Call::Action::link: return {"link of ", "linking "};
         case Call::Action::rename: return {"rename of ", "renaming "};
         case Call::Action::attributes: return {"change of the attributes of ", ""};
+        case Call::Action::evict: return {"eviction of the failed pages of ", ""};
         case Call::Action::remove:
             if (recording.nodes[call.node].kind == Node::Kind::directory)
                 return {"rmdir of ", "removing "};
@@ -43,20 +44,19 @@ std::string directory_name(const Recording& recording, const std::string& path) 
     return (path.empty() ? last_name_of(recording.root) : path) + "/";
 }
 
+std::string name_of_call(const Recording& recording, const Call& call) {
+    if (call.action == Call::Action::print) return "the next output";
+    if (call.action != Call::Action::sync && call.action != Call::Action::failure)
+        return wording_of(recording, call).noun + paths_of(call);
+    if (call.node == 0) return call.function;
+    const bool is_directory = recording.nodes[call.node].kind == Node::Kind::directory;
+    return call.function + " of " +
+           (is_directory ? in_quotes(directory_name(recording, call.path)) : paths_of(call));
+}
+
 std::string text_of_call(const Recording& recording, size_t call) {
-    const Call& made = recording.calls[call];
-    std::string text;
-    if (made.action == Call::Action::print)
-        text = "the next output";
-    else if (made.action != Call::Action::sync && made.action != Call::Action::failure)
-        text = wording_of(recording, made).noun + paths_of(made);
-    else if (made.node == 0)
-        text = made.function;
-    else if (recording.nodes[made.node].kind == Node::Kind::directory)
-        text = made.function + " of " + in_quotes(directory_name(recording, made.path));
-    else
-        text = made.function + " of " + paths_of(made);
-    return text + " (call " + std::to_string(call + 1) + ")";
+    return name_of_call(recording, recording.calls[call]) + " (call " + std::to_string(call + 1) +
+           ")";
 }
 
 std::string text_of_time(const Recording& recording, Time time) {

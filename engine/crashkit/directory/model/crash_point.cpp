@@ -43,7 +43,7 @@ void CrashPoint::select_changes() {
         const Change& change = changes[index];
         if (!is_named[change.node] && !recording.is_initial(change.node)) continue;
         if (timeline_.durable_at(index) >= time_) {
-            if (timeline_.is_possible(change)) pending_.push_back(index);
+            if (timeline_.is_possible(index)) pending_.push_back(index);
         } else if (change.kind != Change::Kind::naming) {
             durable.push_back(&change);
         }

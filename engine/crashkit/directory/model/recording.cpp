@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <filesystem>
 #include <fstream>
-#include <numeric>
 
 #include "base/crc32c.hpp"
 #include "crashkit/directory/failures.hpp"
@@ -19,7 +18,7 @@ void each_field(Recording& value, auto& each) {
     each(value.root, value.nodes, value.initial_nodes, value.changes, value.namings, value.syncs,
          value.calls, value.output, value.outputs, value.outward_links, value.operations,
          value.attribute_changes, value.sites, value.has_output_dated_back, value.asks_for_io_uring,
-         value.workload_end);
+         value.workload_end, value.may_hide_early_reply);
 }
 void each_field(Call& value, auto& each) {
     each(value.action, value.function, value.path, value.source, value.node, value.printed,
@@ -39,7 +38,7 @@ void each_field(Sector& value, auto& each) {
 }
 void each_field(Change& value, auto& each) {
     each(value.kind, value.appends, value.allocates, value.call, value.node, value.content,
-         value.position);
+         value.position, value.is_stuck);
 }
 void each_field(Naming& value, auto& each) {
     each(value.names, value.replaces);
@@ -68,26 +67,51 @@ std::string description_of(const Recording& recording) {
     return write.message.bytes();
 }
 
+// The indexes of the calls in their new order.
+std::vector<uint32_t> order_with(const Recording& recording, const std::vector<uint64_t>& dates) {
+    struct Print {
+        uint32_t call = 0;
+        uint64_t date = 0;
+        uint64_t date_of_line = 0;
+    };
+    std::vector<Print> prints;
+    std::vector<uint32_t> others, order;
+    bool is_in_line = false;
+    for (uint32_t call = 0; call < recording.calls.size(); ++call) {
+        if (recording.calls[call].action != Call::Action::print) {
+            others.push_back(call);
+            continue;
+        }
+        const uint64_t date = dates.at(prints.size());
+        prints.push_back({call, date, is_in_line ? prints.back().date_of_line : date});
+        is_in_line = recording.output[recording.calls[call].printed - 1] != '\n';
+    }
+    std::ranges::stable_sort(prints, {}, &Print::date_of_line);
+    auto other = others.begin();
+    for (const Print& print : prints) {
+        while (other != others.end() && *other < print.date) order.push_back(*other++);
+        order.push_back(print.call);
+    }
+    order.insert(order.end(), other, others.end());
+    return order;
+}
+
 }  // namespace
 
 void move_prints(Recording& recording, const std::vector<uint64_t>& dates) {
     std::vector<Call>& calls = recording.calls;
-    std::vector<uint64_t> keys;
-    keys.reserve(calls.size());
-    auto date = dates.begin();
-    for (const Call& call : calls)
-        keys.push_back(call.action == Call::Action::print ? 2 * *date++ : 2 * keys.size() + 1);
-    std::vector<uint32_t> order(calls.size()), place(calls.size());
-    std::iota(order.begin(), order.end(), 0U);
-    std::ranges::stable_sort(order, {}, [&](uint32_t call) { return keys[call]; });
+    std::vector<uint32_t> place(calls.size());
     std::vector<Call> moved;
     moved.reserve(calls.size());
-    for (const uint32_t call : order) {
+    std::string output;
+    for (const uint32_t call : order_with(recording, dates)) {
         place[call] = static_cast<uint32_t>(moved.size());
-        if (calls[call].action != Call::Action::print)
-            calls[call].printed = moved.empty() ? 0 : moved.back().printed;
-        moved.push_back(std::move(calls[call]));
+        const uint64_t begin = call == 0 ? 0 : calls[call - 1].printed;
+        output.append(recording.output, begin, calls[call].printed - begin);
+        moved.push_back(calls[call]);
+        moved.back().printed = output.size();
     }
+    recording.output = std::move(output);
     calls = std::move(moved);
     const auto move_time = [&](Time& time) { time = time_of(place[time / 2]) + time % 2; };
     for (Change& change : recording.changes) change.call = place[change.call];

@@ -45,7 +45,8 @@ struct Call {
         sync,
         print,
         attributes,
-        failure,  // A write or rename that was made to fail, or a sync that has failed.
+        failure,  // A call that was made to fail, a sync that has failed, a kill or a restart.
+        evict,    // Pages whose write-back has failed show the device's content again.
     };
 
     Action action = Action::write;
@@ -90,6 +91,7 @@ struct Change {
     NodeId node = 0;
     ContentId content = 0;
     uint64_t position = 0;
+    bool is_stuck = false;  // No sync makes the sector durable (rule P10).
 };
 
 using Name = std::pair<NodeId, std::string>;  // a directory, and a name in it
@@ -101,7 +103,8 @@ struct Naming {
 };
 
 struct Sync {
-    enum class Kind : uint8_t { file, data, everything };  // fsync, fdatasync, sync
+    // fsync, fdatasync and sync. What an eviction shows is on the device already.
+    enum class Kind : uint8_t { file, data, everything, eviction };
 
     Kind kind = Kind::file;
     Time time = 0;
@@ -134,12 +137,13 @@ struct Recording {
     std::vector<AttributeChange> attribute_changes;
     std::vector<std::string> sites{""};  // the source lines of calls
     bool has_output_dated_back = false;  // to the reply that led to it
+    bool may_hide_early_reply = false;   // A sync lies between a reply and the date of its line.
     bool asks_for_io_uring = false;
     std::string workload_end;  // as in a report
 };
 
-// Moves each print call to just before the call whose index `dates` gives for it. The dates do not
-// decrease.
+// Moves each print call to just before the call whose index `dates` gives for it, and its text
+// with it. The pieces of a line stay together.
 void move_prints(Recording& recording, const std::vector<uint64_t>& dates);
 
 // Identifies a recording and the model under which it was searched.

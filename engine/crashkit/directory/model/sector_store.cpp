@@ -85,6 +85,12 @@ SectorRange SectorStore::range_of(uint64_t offset, uint64_t length) const {
     return {offset / sector_bytes(), count_for(offset + std::min(length, UINT64_MAX - offset))};
 }
 
+ContentId SectorStore::add_prefix(ContentId content, size_t length) {
+    std::string bytes(contents_[content].substr(0, length));
+    bytes.resize(sector_bytes());
+    return add(bytes);
+}
+
 ContentId SectorStore::add(std::string_view sector) {
     CNB_CHECK(added_ == contents_.size());
     const ContentId id = intern(sector);

@@ -51,6 +51,8 @@ class SectorStore {
     SectorRange range_of(uint64_t offset, uint64_t length) const;
 
     ContentId add(std::string_view sector);
+    // Adds the first bytes of this content, followed by zeros.
+    ContentId add_prefix(ContentId content, size_t length);
     std::string_view operator[](ContentId content) const { return contents_[content]; }
     size_t size() const { return added_; }
     // The content with zeros from byte `length` on. A crash state can need one that was never

@@ -55,6 +55,8 @@ class Timeline::Durability {
             return drain();
         }
         take(sync.node, covered, [&](const Change& change) {
+            if (sync.kind == Sync::Kind::eviction)
+                return recording_.calls[change.call].action == Call::Action::evict;
             if (change.kind == Change::Kind::sector)
                 return sync.range.contains(change.position) && !is_written_off(change);
             if (change.kind != Change::Kind::naming || sync.kind == Sync::Kind::file) return true;
@@ -95,6 +97,7 @@ class Timeline::Durability {
         const Change& change = recording_.changes[index];
         const bool is_naming = change.kind == Change::Kind::naming;
         if (!is_naming || timeline_.is_ext4_) unsynced_[change.node].push_back(index);
+        if (change.is_stuck) written_off_[{change.node, change.position}].insert(index);
         if (!is_naming) return;
         for (const auto& [name, node] : recording_.naming(change).names)
             unsynced_[name.first].push_back(index);
@@ -201,7 +204,8 @@ void Timeline::find_predecessors() {
 // sooner.
 void Timeline::find_crash_points(std::span<const Sync> syncs) {
     std::set<Time> candidates(recording_.outputs.begin(), recording_.outputs.end());
-    for (const Sync& sync : syncs) candidates.insert(sync.time);
+    for (const Sync& sync : syncs)
+        if (sync.kind != Sync::Kind::eviction) candidates.insert(sync.time);
     for (size_t call = 0; call < recording_.calls.size(); ++call)
         if (const auto action = recording_.calls[call].action;
             action == Call::Action::rename || action == Call::Action::remove)
@@ -222,7 +226,14 @@ uint64_t Timeline::printed_by(Time time) const {
     return time == 0 ? 0 : recording_.calls[(time - 1) / 2].printed;
 }
 
-bool Timeline::is_possible(const Change& change) const {
+void Timeline::hide_until(size_t change, Time time) {
+    durable_at_[change] = time;
+    hidden_.insert(change);
+}
+
+bool Timeline::is_possible(size_t index) const {
+    const Change& change = recording_.changes[index];
+    if (hidden_.contains(index)) return false;
     return !is_ext4_ || change.kind != Change::Kind::growth || !change.appends ||
            change.position % kExt4BlockBytes == 0;
 }

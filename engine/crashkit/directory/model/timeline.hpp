@@ -5,6 +5,7 @@
 
 #include <array>
 #include <cstdint>
+#include <set>
 #include <span>
 #include <string_view>
 #include <vector>
@@ -15,9 +16,11 @@ namespace cinnabar::crash::directory {
 
 class Timeline {
   public:
-    // `inserted` are the syncs of a fix. The recording outlives
-    // the timeline.
+    // `inserted` are the syncs of a fix. The recording outlives the timeline.
     Timeline(const Recording& recording, FileModel model, std::span<const Sync> inserted = {});
+
+    // For a fix: the change is made in a temporary file, whose durable rename is at this time.
+    void hide_until(size_t change, Time time);
 
     const Recording& recording() const { return recording_; }
     const std::vector<Time>& crash_points() const { return crash_points_; }
@@ -30,8 +33,8 @@ class Timeline {
 
     // The change survives every crash after this time.
     Time durable_at(size_t change) const { return durable_at_[change]; }
-    // False for an intermediate size that this model cannot leave.
-    bool is_possible(const Change& change) const;
+    // False for an intermediate size that this model cannot leave, and for a hidden change.
+    bool is_possible(size_t index) const;
     // Removes from `chosen` the changes that cannot survive without one that is lost. `pending`
     // lists indexes of changes in program order, and `chosen` has an element for each.
     void enforce_order(std::span<const uint32_t> pending, std::vector<bool>& chosen) const;
@@ -48,6 +51,7 @@ class Timeline {
     // For each change, the directory operations and resizes that it survives only after.
     std::vector<std::array<uint32_t, 3>> predecessors_;
     std::vector<Time> durable_at_;
+    std::set<size_t> hidden_;
     std::vector<Time> crash_points_;
 };
 

@@ -7,7 +7,8 @@
 #include <netinet/in.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
-#include <sys/syscall.h>
+
+#include <fstream>
 
 namespace cinnabar::crash::directory {
 
@@ -21,9 +22,13 @@ uint16_t port_of(int socket, Ask ask) {
     return ask(socket, reinterpret_cast<sockaddr*>(&address), &length) == 0 ? address.sin6_port : 0;
 }
 
-os::Descriptor copy_of(pid_t process, int descriptor) {
-    const os::Descriptor owner(static_cast<int>(::syscall(SYS_pidfd_open, process, 0)));
-    return os::Descriptor(static_cast<int>(::syscall(SYS_pidfd_getfd, owner.get(), descriptor, 0)));
+// All eventfds share one inode.
+std::optional<uint64_t> eventfd_number(pid_t process, int descriptor) {
+    constexpr std::string_view kKey = "eventfd-id:";
+    std::ifstream facts(process_path(process) + "/fdinfo/" + std::to_string(descriptor));
+    for (std::string line; std::getline(facts, line);)
+        if (line.starts_with(kKey)) return std::stoull(line.substr(kKey.size()));
+    return std::nullopt;
 }
 
 int option_of(int socket, int name) {
@@ -44,10 +49,25 @@ Channels::Ends Channels::of(pid_t process, int descriptor, const struct stat& st
                            status.st_dev, status.st_ino};
         return {both, both};
     }
+    if ((status.st_mode & S_IFMT) == 0) {
+        const auto number = eventfd_number(process, descriptor);
+        if (!number) return {};
+        const Channel both{Channel::Kind::eventfd, 0, *number};
+        return {both, both};
+    }
     if (!S_ISSOCK(status.st_mode)) return {};
     Ends& ends = connections_[status.st_ino];
     if (!ends.outgoing) ends = inspect_socket(process, descriptor, status.st_ino);
     return ends;
+}
+
+std::string Channels::own_name(pid_t process, int descriptor) {
+    sockaddr_storage address = {};
+    socklen_t length = sizeof address;
+    return ::getsockname(copy_of(process, descriptor).get(), reinterpret_cast<sockaddr*>(&address),
+                         &length) == 0
+               ? socket_name(address)
+               : "";
 }
 
 uint64_t Channels::unread_bytes(pid_t process, int descriptor) {

@@ -15,7 +15,7 @@ namespace cinnabar::crash::directory {
 // One direction of a connection. All datagram sockets count as one channel, and so do all sockets
 // that the system does not let the tracer inspect.
 struct Channel {
-    enum class Kind : uint8_t { file, pipe, unix_stream, tcp, other_sockets };
+    enum class Kind : uint8_t { file, eventfd, pipe, unix_stream, tcp, other_sockets };
 
     Kind kind = Kind::file;
     uint64_t first = 0;   // the device, or the port of the sender
@@ -40,6 +40,8 @@ class Channels {
     // `status` is that of the descriptor. A device has no channels.
     Ends of(pid_t process, int descriptor, const struct stat& status);
 
+    // The socket_name() to which the socket is bound. It is empty if that is unknown.
+    static std::string own_name(pid_t process, int descriptor);
     // How many bytes wait to be read there, or 0 if that is unknown.
     static uint64_t unread_bytes(pid_t process, int descriptor);
 

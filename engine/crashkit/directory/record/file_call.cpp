@@ -8,7 +8,6 @@
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
-#include <sys/sysmacros.h>
 #include <sys/uio.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -21,7 +20,6 @@
 #include <cstddef>
 #include <cstdio>
 #include <cstring>
-#include <fstream>
 #include <memory>
 
 #include "crashkit/directory/failures.hpp"
@@ -115,6 +113,9 @@ constexpr auto kSignatures = std::to_array<Signature>({
     {"vmsplice", Verb::send, "d"},
     {"read", Verb::receive, "d"},
     {"readv", Verb::receive, "d"},
+    {"pread64", Verb::receive, "d"},
+    {"preadv", Verb::receive, "d"},
+    {"preadv2", Verb::receive, "d"},
     {"recvfrom", Verb::receive, "d..f"},
     {"recvmsg", Verb::receive, "d.f"},
     {"recvmmsg", Verb::receive, "d..f"},
@@ -126,6 +127,11 @@ constexpr auto kSignatures = std::to_array<Signature>({
     {"execve", Verb::release_all, ""},
     {"execveat", Verb::release_all, ""},
     {"exit_group", Verb::exit, ""},
+    {"fadvise64", Verb::evict, "dol"},
+    {"fstat", Verb::look, "d"},
+    {"lseek", Verb::look, "d"},
+    {"readlink", Verb::look, "p"},
+    {"readlinkat", Verb::look, "dp"},
     {"stat", Verb::look, "P"},
     {"lstat", Verb::look, "p"},
     {"newfstatat", Verb::look, "dP.n"},
@@ -134,9 +140,12 @@ constexpr auto kSignatures = std::to_array<Signature>({
     {"faccessat", Verb::look, "dP"},
     {"faccessat2", Verb::look, "dP.n"},
     {"getdents64", Verb::look, "d"},
-    {"connect", Verb::wait, ""},
-    {"flock", Verb::wait, ""},
-    {"fcntl", Verb::wait, ""},
+    {"listen", Verb::listen, "d"},
+    {"connect", Verb::connect, ".ol"},
+    {"accept", Verb::accept, "d"},
+    {"accept4", Verb::accept, "d"},
+    {"flock", Verb::lock, "d"},
+    {"fcntl", Verb::lock, "d"},
     {"semop", Verb::wait, ""},
     {"semtimedop", Verb::wait, ""},
     {"msgrcv", Verb::wait, ""},
@@ -161,9 +170,14 @@ std::vector<scmp_arg_cmp> conditions_of(const Signature& call) {
     if (call.verb == Verb::sync_mapping) return {masked(2, MS_SYNC, MS_SYNC)};
     if (call.verb == Verb::clone)
         return {masked(1, UINT32_MAX, FICLONE), masked(1, UINT32_MAX, FICLONERANGE)};
+    if (call.verb == Verb::evict) return {masked(3, UINT32_MAX, POSIX_FADV_DONTNEED)};
+    if (call.function == std::string_view("lseek")) return {masked(2, UINT32_MAX, SEEK_END)};
+    std::vector<scmp_arg_cmp> commands;
     if (call.function == std::string_view("fcntl"))
-        return {masked(1, UINT32_MAX, F_SETLKW), masked(1, UINT32_MAX, F_OFD_SETLKW)};
-    return {};
+        for (const int command :
+             {F_GETLK, F_SETLK, F_SETLKW, F_OFD_GETLK, F_OFD_SETLK, F_OFD_SETLKW})
+            commands.push_back(masked(1, UINT32_MAX, static_cast<uint64_t>(command)));
+    return commands;
 }
 
 // Returns 0 or a negative error number.
@@ -174,7 +188,7 @@ int add_rules(scmp_filter_ctx filter, uint32_t tag, Traced traced) {
     if (number < 0) return 0;  // This architecture does not have it.
     uint32_t action = SCMP_ACT_TRACE(tag);
     if (traced == Traced::recovery) {
-        if (call.verb >= Verb::send) return 0;
+        if (call.verb >= Verb::send && call.verb != Verb::connect) return 0;
         if (call.verb >= Verb::sync_file && call.verb <= Verb::sync_all)
             action = SCMP_ACT_ERRNO(0U);
         if (call.verb == Verb::set_up_ring) action = SCMP_ACT_ERRNO(uint32_t{ENOSYS});
@@ -204,11 +218,14 @@ class Decoder {
         call_.flags = argument('f').value_or(0);
         if (const auto how = argument('F')) call_.flags = word_at(*how).value_or(0);
         if (call_.function == std::string_view("creat")) call_.flags = O_WRONLY | O_CREAT | O_TRUNC;
+        call_.maps_writable = call_.verb == Verb::map && (arguments_[2] & PROT_WRITE) != 0;
         bool is_valid = true;
         if (const auto address = argument('u'); address && !is_socket_file(*address))
             call_.verb = Verb::bind;
         else if (call_.verb == Verb::submit)
             is_valid = read_submission();
+        else if (call_.verb == Verb::connect)
+            is_valid = read_address();
         else if (has_path())
             is_valid = read_paths();
         else if (argument('d'))
@@ -258,6 +275,14 @@ class Decoder {
         sockaddr_un socket = {};
         return read_memory(address, &socket, offsetof(sockaddr_un, sun_path) + 1) &&
                socket.sun_family == AF_UNIX && socket.sun_path[0] != '\0';
+    }
+
+    bool read_address() {
+        sockaddr_storage address = {};
+        if (!read_memory(call_.offset, &address, std::min(call_.length, sizeof address)))
+            return false;
+        call_.address = socket_name(address);
+        return true;
     }
 
     // Resolves the path as the kernel does for that thread. The last component need not exist.
@@ -423,49 +448,6 @@ std::optional<FileCall> decode(pid_t thread, uint32_t tag, std::span<const uint6
     static constexpr Signature kForeign{"a program of another architecture", Verb::unmodelled, ""};
     return Decoder(thread, tag < kForeignTag ? kSignatures[tag] : kForeign, arguments, watched)
         .run();
-}
-
-std::vector<MappedRange> mapped_ranges(pid_t thread, uint64_t address, uint64_t length) {
-    const auto page = static_cast<uint64_t>(::getpagesize());
-    const uint64_t last = (address + length + page - 1) / page * page;
-    std::vector<MappedRange> ranges;
-    std::ifstream maps(process_path(thread) + "/maps");
-    for (std::string line; std::getline(maps, line);) {
-        uint64_t begin = 0, end = 0, offset = 0, inode = 0;
-        unsigned high = 0, low = 0;
-        std::array<char, 5> access = {};
-        int path_at = 0;
-        if (std::sscanf(line.c_str(),
-                        "%" SCNx64 "-%" SCNx64 " %4s %" SCNx64 " %x:%x %" SCNu64 " %n", &begin,
-                        &end, access.data(), &offset, &high, &low, &inode, &path_at) < 7 ||
-            (inode == 0 && access[3] != 's') || end <= address || begin >= last)
-            continue;
-        const uint64_t from = std::max(begin, address);
-        ranges.push_back({line.substr(static_cast<size_t>(path_at)), access[3] == 's',
-                          access[1] == 'w', access[2] == 'x', makedev(high, low), inode,
-                          offset + from - begin, std::min(end, last) - from});
-    }
-    return ranges;
-}
-
-bool read_memory(pid_t thread, uint64_t address, void* to, size_t length) {
-    const iovec here{to, length}, there{reinterpret_cast<void*>(address), length};
-    return ::process_vm_readv(thread, &here, 1, &there, 1, 0) >= 0;
-}
-
-std::string process_path(pid_t thread) {
-    return "/proc/" + std::to_string(thread);
-}
-
-std::string descriptor_path(pid_t thread, int descriptor) {
-    return process_path(thread) + "/fd/" + std::to_string(descriptor);
-}
-
-std::optional<std::string> link_target(const std::string& path) {
-    std::array<char, PATH_MAX> target = {};
-    const ssize_t length = ::readlink(path.c_str(), target.data(), target.size());
-    if (length < 0) return std::nullopt;
-    return std::string(target.data(), static_cast<size_t>(length));
 }
 
 }  // namespace cinnabar::crash::directory

@@ -13,6 +13,8 @@
 #include <string_view>
 #include <vector>
 
+#include "crashkit/directory/record/tracee.hpp"
+
 namespace cinnabar::crash::directory {
 
 struct FileCall {
@@ -44,6 +46,11 @@ struct FileCall {
         release,      // It closes a descriptor.
         release_all,  // It may close any descriptor.
         exit,
+        evict,  // It drops a range of a file from the page cache.
+        lock,   // It takes, tests or releases a lock on a file.
+        listen,
+        connect,
+        accept,
         look,    // at a file's status, or at the names in a directory
         wait,    // for another process, by a means that is not followed further
         reap,    // It waits for a child.
@@ -56,6 +63,7 @@ struct FileCall {
     // Absolute and without links. For a link or rename it is the new name, and `source` the old.
     std::string path;
     std::string source;
+    std::string address;  // of a connect, as socket_name() gives it
     // It reaches the file even if that has no name.
     std::string handle;
     // Of the file before the call, if it existed.
@@ -68,6 +76,7 @@ struct FileCall {
     uint64_t length = 0;
     // The flags of open, also for a write or a mapping; or those of renameat2 or fallocate.
     uint64_t flags = 0;
+    bool maps_writable = false;
     int descriptor = -1;  // of a call that has no path
     // The writes and syncs of a submission. The address of its control block identifies each.
     std::vector<FileCall> parts;
@@ -81,6 +90,10 @@ struct FileCall {
     bool is_communication() const {
         return verb >= Verb::send || (verb == Verb::write && status &&
                                       (S_ISSOCK(status->st_mode) || S_ISFIFO(status->st_mode)));
+    }
+    // It receives and sends in one.
+    bool forwards() const {
+        return is("splice") || is("sendfile") || is("copy_file_range") || is("tee");
     }
     bool is_on_regular_file() const { return status && S_ISREG(status->st_mode); }
 };
@@ -105,24 +118,5 @@ class Filter {
 // call concerns no file, or is going to fail.
 std::optional<FileCall> decode(pid_t thread, uint32_t tag, std::span<const uint64_t, 6> arguments,
                                const std::string& watched);
-
-// A part of a file that a thread has mapped.
-struct MappedRange {
-    std::string path;
-    bool is_shared = false;
-    bool is_writable = false;
-    bool is_executable = false;
-    dev_t device = 0;
-    ino_t inode = 0;
-    uint64_t offset = 0;
-    uint64_t length = 0;
-};
-std::vector<MappedRange> mapped_ranges(pid_t thread, uint64_t address = 0,
-                                       uint64_t length = INT64_MAX);
-
-bool read_memory(pid_t thread, uint64_t address, void* to, size_t length);
-std::string process_path(pid_t thread);
-std::string descriptor_path(pid_t thread, int descriptor);
-std::optional<std::string> link_target(const std::string& path);
 
 }  // namespace cinnabar::crash::directory

@@ -59,6 +59,17 @@ void fail_call(pid_t thread, int error) {
     });
 }
 
+std::function<void()> fail_after_write(const FileCall& call, int error) {
+    const pid_t thread = call.thread, process = ancestry_of(thread).process;
+    const int descriptor = call.descriptor;
+    const off_t position = ::lseek(copy_of(process, descriptor).get(), 0, SEEK_CUR);
+    const bool moves = !call.is("pwrite64") && !call.is("pwritev");
+    return [=] {
+        if (moves) ::lseek(copy_of(process, descriptor).get(), position, SEEK_SET);
+        fail_call(thread, error);
+    };
+}
+
 std::function<void()> shorten_write(const FileCall& call, std::span<const uint64_t, 6> arguments) {
     const pid_t thread = call.thread;
     const bool is_vector = call.is("writev") || call.is("pwritev") || call.is("pwritev2");

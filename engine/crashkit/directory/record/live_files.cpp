@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <set>
 
+#include "crashkit/directory/failures.hpp"
+
 namespace cinnabar::crash::directory {
 
 namespace {
@@ -14,13 +16,23 @@ constexpr uint64_t kSizesPerAppend = 16;
 
 }  // namespace
 
-void LiveFiles::note_failed_sync(NodeId node) {
-    for (auto& [other, file] : files_)
-        if (node == 0 || other == node) file.has_failed_sync = true;
+void LiveFiles::note_failed_sync(const Sync& sync, FileModel model) {
+    const Timeline timeline(recording_, model);
+    for (auto& [node, file] : files_) {
+        if (node != sync.node && sync.kind != Sync::Kind::everything) continue;
+        file.has_failed_sync = true;
+        file.failed.add(timeline, recording_.store, node, sync);
+        file.failed.take({recording_.store.count_for(file.size)}, false);
+    }
+}
+
+void LiveFiles::note_sync(const Sync& sync) {
+    if (sync.kind != Sync::Kind::everything) return live(sync.node).failed.note_sync();
+    for (auto& [node, file] : files_) file.failed.note_sync();
 }
 
 SectorRange LiveFiles::synced_by_write(NodeId node, SectorRange range) {
-    return live(node).has_failed_sync ? pages_of(range) : range;
+    return live(node).has_failed_sync ? pages_of(recording_.store, range) : range;
 }
 
 LiveFiles::LiveFile& LiveFiles::live(NodeId node) {
@@ -39,28 +51,64 @@ Sectors LiveFiles::live_sectors(NodeId node, SectorRange range) {
     return overlaid(sectors_in(recording_.nodes[node].sectors, kept), written);
 }
 
-SectorRange LiveFiles::pages_of(SectorRange range) const {
-    const uint64_t per_page = recording_.store.count_for(static_cast<uint64_t>(::getpagesize()));
-    return {range.first / per_page * per_page,
-            std::min(range.end + per_page - 1, UINT64_MAX / 2) / per_page * per_page};
-}
-
 // After a failed sync, the kernel writes a page again only if it is dirtied again. Then it writes
 // all of it, including the sectors whose content stays the same.
-void LiveFiles::record_pages_again(NodeId node, size_t first_change, SectorRange written) {
-    const LiveFile& state = live(node);
-    if (!state.has_failed_sync) return;
-    std::set<uint64_t> changed, again;
-    std::vector<SectorRange> dirty{pages_of(written)};
-    for (const Change& change : std::span(recording_.changes).subspan(first_change))
-        if (change.kind == Change::Kind::sector && changed.insert(change.position).second)
-            dirty.push_back(pages_of({change.position, change.position + 1}));
+void LiveFiles::record_pages_again(NodeId node, size_t first_change, SectorRange written,
+                                   bool is_direct) {
+    LiveFile& state = live(node);
+    if (state.failed.sectors().empty()) return;
+    std::set<uint64_t> changed;
+    std::vector<SectorRange> dirty{written};
+    for (Change& change : std::span(recording_.changes).subspan(first_change)) {
+        if (change.kind != Change::Kind::sector) continue;
+        change.is_stuck = !is_direct && state.failed.is_stuck(change.position);
+        changed.insert(change.position);
+        dirty.push_back({change.position, change.position + 1});
+    }
     for (const SectorRange& range : dirty)
-        for (auto at = state.sectors.lower_bound(range.first);
-             at != state.sectors.end() && at->first < range.end; ++at)
-            if (!changed.contains(at->first)) again.insert(at->first);
-    for (const uint64_t number : again)
-        add_({.node = node, .content = state.sectors.at(number), .position = number});
+        for (const auto& [number, failed] :
+             state.failed.take(pages_of(recording_.store, range), !is_direct))
+            if (!changed.contains(number))
+                add_({.node = node, .content = state.sectors[number], .position = number});
+}
+
+// The failed pages are dirty now, unless the system cannot tell or has just written them.
+void LiveFiles::watch_stores(NodeId node, int file) {
+    LiveFile& state = live(node);
+    const SectorRange all{0, recording_.store.count_for(state.size)};
+    state.sees_all_stores =
+        has_dirty_page(recording_.store, file, all).value_or(false) && ::fdatasync(file) == 0;
+}
+
+void LiveFiles::record_stores(NodeId node, int file) {
+    const LiveFile& state = live(node);
+    const size_t before = recording_.changes.size();
+    record_sectors(node, file, state.size, {});
+    record_pages_again(node, before, {0, 0});
+    const FailedPages::BySector& failed = state.failed.sectors();
+    for (auto at = failed.begin(); at != failed.end() && state.sees_all_stores;) {
+        const SectorRange page = pages_of(recording_.store, {at->first, at->first + 1});
+        if (has_dirty_page(recording_.store, file, page).value_or(false))
+            record_pages_again(node, recording_.changes.size(), page);
+        at = failed.lower_bound(page.end);
+    }
+}
+
+void LiveFiles::evict(NodeId node, const std::string& handle, SectorRange range) {
+    const SectorStore& store = recording_.store;
+    LiveFile& state = live(node);
+    const Unlocked writable(handle, S_IWUSR);
+    const os::Descriptor file = os::Descriptor::open(handle, O_WRONLY);
+    if (!file.valid()) return;  // Its process has died. The pages may as well stay.
+    for (const auto& [number, failed] : state.failed.take(pages_of(store, range), false)) {
+        const uint64_t offset = number * store.sector_bytes();
+        const std::string_view bytes = store[failed.on_device].substr(0, state.size - offset);
+        if (::pwrite(file.get(), bytes.data(), bytes.size(), static_cast<off_t>(offset)) !=
+            std::ssize(bytes))
+            throw_system_error("cannot write a file of the directory");
+        state.sectors[number] = recording_.store.add_prefix(failed.on_device, bytes.size());
+        add_({.node = node, .content = state.sectors[number], .position = number});
+    }
 }
 
 void LiveFiles::read_back(NodeId node, int file, uint64_t size, SectorRange range, bool is_write) {
@@ -75,10 +123,9 @@ void LiveFiles::read_back(NodeId node, int file, uint64_t size, SectorRange rang
         state.kept = std::min(state.kept, store.count_for(size));
         // The truncation itself zeroes the rest of its last sector.
         const uint64_t last = size / store.sector_bytes();
-        std::string bytes(store[content_in(live_sectors(node, {last, last + 1}), last)].substr(
-            0, size % store.sector_bytes()));
-        bytes.resize(store.sector_bytes());
-        state.sectors[last] = store.add(bytes);
+        state.sectors[last] = store.add_prefix(
+            content_in(live_sectors(node, {last, last + 1}), last), size % store.sector_bytes());
+        state.failed.take({store.count_for(size)}, false);
     }
     state.size = size;
 }

@@ -49,13 +49,25 @@ std::string path_of(const os::Descriptor& file) {
     return link_target(descriptor_path(::getpid(), file.get())).value_or("");
 }
 
+// Linux ignores an msync of a mapping whose descriptor was opened only for reading.
+bool can_sync(const MappedRange& range) {
+    const auto link = range.is_writable ? std::nullopt : status_at(range.link);
+    return range.is_shared && (!link || (link->st_mode & S_IWUSR) != 0);
+}
+
+std::string function_name(const FileCall& call) {
+    return call.verb == Verb::write    ? "write"
+           : call.verb == Verb::rename ? "rename"
+                                       : call.function;
+}
+
 }  // namespace
 
 CallRecorder::CallRecorder(Recording& recording, const DirectoryOptions& options,
                            Injection injection)
     : recording_(recording),
       options_(options),
-      injection_(std::move(injection)),
+      faults_(std::move(injection)),
       inodes_(read_initial_state(recording, options.bytes_max)),
       names_(recording) {
     links_[kRoot] = 1;
@@ -108,10 +120,13 @@ NodeId CallRecorder::add_node(const std::string& path, const struct stat& status
 
 Observer::Next CallRecorder::begin(const FileCall& call) {
     // The many runs with a failing call would take too long.
-    if (options_.replies_acknowledge && injection_.fault == Fault::none &&
+    if (options_.replies_acknowledge && faults_.injection().fault == Fault::none &&
         replies_.should_postpone(call))
         return Next::postpone;
     find_completions(call);
+    faults_.errors().observe(call);
+    if ((call.verb == Verb::evict || call.verb == Verb::receive) && call.is_on_regular_file())
+        evict_for(call);
     if (call.verb == Verb::release_all ||
         (call.verb == Verb::open && call.path.find(".so") != call.path.npos))
         call_sites_.forget();
@@ -201,19 +216,16 @@ Observer::Next CallRecorder::begin_submission(const FileCall& call, InFlight& fl
 }
 
 Fault CallRecorder::fault_for(const FileCall& call) {
-    using Kind = FallibleCall::Kind;
     if (call.verb == Verb::set_up_ring) return Fault::unsupported;
     if (call.is_communication()) return Fault::none;
-    const bool is_sync = call.is_sync() && call.verb != Verb::sync_all;
-    if (!is_sync && call.verb != Verb::write && call.verb != Verb::rename) return Fault::none;
     InFlight& flight = in_flight_.at(call.thread);
     const std::vector<SyncedRange> ranges = ranges_of_sync(call, flight.node);
     if (ranges.empty()) return Fault::none;
-    const Kind kind = is_sync ? Kind::sync : call.verb == Verb::write ? Kind::write : Kind::rename;
-    fallible_.push_back({kind, fallible_counts_[kind]++, ranges[0].path});
-    flight.is_injected = injection_.fault != Fault::none && kind == injection_.call.kind &&
-                         fallible_.back().number == injection_.call.number;
-    return flight.is_injected ? injection_.fault : Fault::none;
+    flight.injected = faults_.decide(call, ranges[0].node, ranges[0].path);
+    if (flight.injected.fault == Fault::kill)
+        add_call(Action::failure, ranges[0].node, ranges[0].path, call.source,
+                 "kill before the " + function_name(call));
+    return flight.injected.fault;
 }
 
 void CallRecorder::end(const FileCall& call, std::optional<int64_t> result) {
@@ -243,18 +255,20 @@ void CallRecorder::thread_ended(pid_t thread) {
     exit.thread = thread;
     find_completions(exit);
     replies_.thread_ended(thread);
+    faults_.errors().thread_ended(thread);
     call_sites_.forget();
 }
 
 void CallRecorder::end_in_error(const FileCall& call, InFlight flight, int error) {
     if (call.verb == Verb::set_up_ring) recording_.asks_for_io_uring = true;
     // A failed fallocate may have extended the file.
-    if (call.verb == Verb::allocate) return end_on_file(call, std::move(flight), 0);
+    const bool is_injected = flight.injected.fault != Fault::none;
+    if (call.verb == Verb::allocate && !is_injected) return end_on_file(call, std::move(flight), 0);
     if (call.is_sync() && (error == EIO || error == ENOSPC || error == EDQUOT))
         return end_sync(call, flight, error);
-    if (flight.is_injected)
+    if (is_injected)
         add_call(Action::failure, flight.node, call.path, call.source,
-                 failure_text(call.verb == Verb::write ? "write" : "rename", error));
+                 failure_text(function_name(call), error));
 }
 
 void CallRecorder::end_call(const FileCall& call, InFlight flight, std::optional<int64_t> result) {
@@ -269,7 +283,7 @@ void CallRecorder::end_call(const FileCall& call, InFlight flight, std::optional
         case Verb::submit: return end_submission(call, std::move(flight));
         case Verb::map: return end_map(call, std::move(flight));
         case Verb::write:
-            if (flight.is_injected)
+            if (flight.injected.fault == Fault::short_write)
                 add_call(Action::failure, flight.node, call.path, "", "short write");
             return end_on_file(call, std::move(flight),
                                result ? static_cast<uint64_t>(*result) : UINT64_MAX);
@@ -303,7 +317,15 @@ void CallRecorder::end_on_file(const FileCall& call, InFlight flight, uint64_t l
         size = std::min(size, std::max(files_.size_of(flight.node), call.offset + length));
     const size_t first_change = recording_.changes.size();
     files_.read_back(flight.node, flight.file.get(), size, range, is_write);
-    if (is_write) files_.record_pages_again(flight.node, first_change, range);
+    FailedPages& pages = files_.failed_pages(flight.node);
+    if (is_write) {
+        pages.note_write(range);
+        files_.record_pages_again(flight.node, first_change, range, (call.flags & O_DIRECT) != 0);
+    } else if (call.verb == Verb::allocate && (call.flags & ~uint64_t{FALLOC_FL_KEEP_SIZE}) == 0) {
+        pages.note_allocation(range);
+    } else {
+        pages.take(range, false);
+    }
     add_call(is_write || call.verb == Verb::clone ? Action::write
              : call.verb == Verb::allocate        ? Action::allocate
                                                   : Action::truncate,
@@ -315,11 +337,17 @@ void CallRecorder::end_on_file(const FileCall& call, InFlight flight, uint64_t l
     if ((call.flags & O_DSYNC) != 0)
         sync = {Sync::Kind::data, time_of(recording_.calls.size()) - 1, recording_.changes.size(),
                 flight.node, files_.synced_by_write(flight.node, range)};
+    if (const Fault fault = flight.injected.fault;
+        sync && (fault == Fault::late_io || fault == Fault::late_no_space)) {
+        sync->range = pages_of(recording_.store, range);
+        return add_failed_sync(call, flight, *std::move(sync), call.path,
+                               failure_text("synchronous write", error_of(fault)));
+    }
     if (may_outlast_submission(call))
         parts_.add({call.thread, flight.context, call.completion, flight.node, call.path,
                     sectors_since(recording_, first_change), std::move(sync)});
     else if (sync)
-        recording_.syncs.push_back(*std::move(sync));
+        add_sync(*std::move(sync));
 }
 
 void CallRecorder::end_open(const FileCall& call, InFlight flight, std::optional<int64_t> result) {
@@ -343,13 +371,18 @@ void CallRecorder::end_attributes(const FileCall& call, NodeId node) {
     add_call(Action::attributes, node, call.path);
 }
 
-// A store of the same bytes cannot be seen. A program that maps a file again after a failed sync is
-// assumed to repeat its stores.
+// Where a store of the same bytes cannot be seen, a program that maps a file for writing after a
+// failed sync is assumed to repeat its stores.
 void CallRecorder::end_map(const FileCall& call, InFlight flight) {
     const size_t before = recording_.changes.size();
-    files_.record_pages_again(flight.node, before,
-                              recording_.store.range_of(call.offset, call.length));
-    if (recording_.changes.size() > before) add_store(flight.node, flight.file);
+    if (call.maps_writable && !files_.sees_all_stores(flight.node))
+        files_.record_pages_again(flight.node, before,
+                                  recording_.store.range_of(call.offset, call.length));
+    if (recording_.changes.size() > before) {
+        add_store(flight.node, flight.file);
+        has_assumed_stores_ = true;
+    }
+    faults_.errors().note_mapping(call, flight.node);
     mapped_.try_emplace(flight.node, std::move(flight.file));
 }
 
@@ -368,7 +401,7 @@ std::vector<CallRecorder::SyncedRange> CallRecorder::ranges_of_sync(const FileCa
     // On overlayfs and btrfs, a mapping's device and inode may differ from those of its file.
     for (const MappedRange& range : mapped_ranges(call.thread, call.offset, call.length))
         for (const auto& [mapped, file] : mapped_)
-            if (range.is_shared &&
+            if (can_sync(range) &&
                 (inode_of(status_of(file.get())) == Inode(range.device, range.inode) ||
                  path_of(file) == range.path))
                 ranges.push_back(
@@ -382,19 +415,70 @@ void CallRecorder::end_sync(const FileCall& call, const InFlight& flight, int er
                                                              : Sync::Kind::data;
     const std::string function = call.is("io_submit") ? kAsynchronousSync : call.function;
     for (const auto& [node, path, range] : ranges_of_sync(call, flight.node)) {
-        Sync sync{kind, time_of(recording_.calls.size()), flight.covers, node, range, error != 0};
+        Sync sync{kind, time_of(recording_.calls.size()), flight.covers, node, range};
         sync.too_late = flight.too_late;
         if (may_outlast_submission(call))
             return parts_.add(
                 {call.thread, flight.context, call.completion, node, path, {}, std::move(sync)});
-        recording_.syncs.push_back(std::move(sync));
-        if (error == 0) {
-            add_call(Action::sync, node, path, "", function);
+        if (error != 0) {
+            add_failed_sync(call, flight, std::move(sync), path, failure_text(function, error));
             continue;
         }
-        add_call(Action::failure, node, path, "", failure_text(function, error));
-        files_.note_failed_sync(kind == Sync::Kind::everything ? 0 : node);
+        add_sync(std::move(sync));
+        add_call(Action::sync, node, path, "", function);
     }
+}
+
+void CallRecorder::add_sync(Sync sync) {
+    files_.note_sync(sync);
+    recording_.syncs.push_back(std::move(sync));
+}
+
+void CallRecorder::add_failed_sync(const FileCall& call, const InFlight& flight, Sync sync,
+                                   const std::string& path, const std::string& text) {
+    const NodeId node = sync.node;
+    sync.has_failed = true;
+    sync.time = time_of(recording_.calls.size());
+    add_call(Action::failure, node, path, "", text);
+    if (flight.injected.is_report) return;
+    files_.note_failed_sync(sync, options_.model);
+    recording_.syncs.push_back(std::move(sync));
+    if (flight.injected.fault == Fault::none || files_.failed_pages(node).sectors().empty()) return;
+    const std::string handle = call.verb == Verb::sync_mapping
+                                   ? descriptor_path(::getpid(), mapped_.at(node).get())
+                                   : call.handle;
+    const os::Descriptor file = open_to_read(handle);
+    if (!file.valid()) return;  // The thread has died.
+    faults_.errors().raise(call, node, status_of(file.get()));
+    files_.watch_stores(node, file.get());
+    if (faults_.injection().evicts) evict(node, handle, {});
+}
+
+// A direct read shows the device, so the failed pages are evicted before it.
+void CallRecorder::evict_for(const FileCall& call) {
+    const auto known = inodes_.find(inode_of(call.status.value()));
+    if (known == inodes_.end() || links_.at(known->second) <= 0 ||
+        files_.failed_pages(known->second).sectors().empty())
+        return;
+    if (call.verb == Verb::receive) {
+        const int flags =
+            ::fcntl(copy_of(ancestry_of(call.thread).process, call.descriptor).get(), F_GETFL);
+        if (flags < 0 || (flags & O_DIRECT) == 0) return;
+    }
+    evict(known->second, call.handle,
+          recording_.store.range_of(call.offset, call.length == 0 ? UINT64_MAX : call.length));
+}
+
+void CallRecorder::evict(NodeId node, const std::string& handle, SectorRange range) {
+    find_stores();
+    const size_t before = recording_.changes.size();
+    files_.evict(node, handle, range);
+    if (recording_.changes.size() == before) return;
+    recording_.syncs.push_back(
+        {Sync::Kind::eviction, time_of(recording_.calls.size()), recording_.changes.size(), node});
+    add_call(Action::evict, node, link_target(handle).value_or(""));
+    if (struct stat status = {}; ::stat(handle.c_str(), &status) == 0)
+        recording_.calls.back().modified = modification_time(status);
 }
 
 // `node` is the file that is linked, renamed or removed.
@@ -407,6 +491,7 @@ void CallRecorder::end_on_names(const FileCall& call, NodeId node) {
     if (call.verb == Verb::remove) {
         if (!name || node == 0) return;
         record_naming(node, {{{*name, 0}}});
+        faults_.free_space();
         return add_call(Action::remove, node, call.path);
     }
     const auto status = status_at(call.path);
@@ -450,7 +535,7 @@ void CallRecorder::find_completions(const FileCall& call) {
     for (PartsInProgress::Part& part : parts_.take_completed(call)) {
         if (!part.sync) continue;
         part.sync->time = time_of(recording_.calls.size());
-        recording_.syncs.push_back(*std::move(part.sync));
+        add_sync(*std::move(part.sync));
         add_call(Action::sync, part.node, part.path, "", kAsynchronousSync);
         replies_.note_recorded(part.thread);
     }
@@ -460,8 +545,7 @@ void CallRecorder::find_stores() {
     for (auto at = mapped_.begin(); at != mapped_.end();) {
         const auto& [node, file] = *at;
         const size_t before = recording_.changes.size();
-        files_.record_sectors(node, file.get(), files_.size_of(node), {});
-        files_.record_pages_again(node, before, {0, 0});
+        files_.record_stores(node, file.get());
         if (recording_.changes.size() > before) add_store(node, file);
         // A file that has lost its last name can never get another.
         const bool is_deleted = links_.at(node) < 0 && status_of(file.get()).st_nlink == 0;
@@ -519,17 +603,18 @@ void CallRecorder::check_size() const {
                          "that much memory is free");
 }
 
-// Lines keep their order, so none is dated before an earlier one.
-void CallRecorder::before_output(const FileCall& call) {
+bool CallRecorder::before_output(const FileCall& call) {
     find_completions(call);
     find_stores();
-    output_date_ =
-        std::max(output_date_, options_.replies_acknowledge ? replies_.date_of_output(call)
-                                                            : recording_.calls.size());
-    const auto later = std::span(recording_.calls).subspan(output_date_);
-    recording_.has_output_dated_back =
-        recording_.has_output_dated_back ||
-        std::ranges::any_of(later, [](const Call& made) { return made.action != Action::print; });
+    if (!options_.replies_acknowledge) return false;
+    const Replies::Date date = replies_.date_output(call);
+    if (date.may_hide_early_reply) recording_.may_hide_early_reply = true;
+    const auto later = std::span(recording_.calls).subspan(date.calls);
+    if (std::ranges::any_of(later, [](const Call& made) { return made.action != Action::print; }))
+        recording_.has_output_dated_back = true;
+    if (call.forwards()) return false;  // It may wait for its input.
+    output_date_ = date.calls;
+    return true;
 }
 
 // Each line is a call of its own.
@@ -541,9 +626,15 @@ void CallRecorder::output(std::string_view bytes) {
             bytes.substr(0, std::min(bytes.find('\n'), bytes.size() - 1) + 1);
         bytes.remove_prefix(line.size());
         recording_.output += line;
-        print_dates_.push_back(output_date_);
+        print_dates_.push_back(output_date_.value_or(recording_.calls.size()));
         add_call(Action::print, 0, "");
     }
+}
+
+void CallRecorder::note_restart() {
+    find_stores();
+    faults_.free_space();
+    add_call(Action::failure, 0, "", "", "restart");
 }
 
 void CallRecorder::finish() {

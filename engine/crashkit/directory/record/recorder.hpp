@@ -13,6 +13,7 @@
 
 #include "crashkit/directory/model/directory_state.hpp"
 #include "crashkit/directory/record/call_sites.hpp"
+#include "crashkit/directory/record/faults.hpp"
 #include "crashkit/directory/record/live_files.hpp"
 #include "crashkit/directory/record/replies.hpp"
 #include "crashkit/directory/record/snapshot.hpp"
@@ -21,20 +22,6 @@
 #include "os/file.hpp"
 
 namespace cinnabar::crash::directory {
-
-// A call that can be made to fail. Each kind of call is numbered in the order of the beginnings.
-struct FallibleCall {
-    enum class Kind : uint8_t { sync, write, rename };
-
-    Kind kind = Kind::sync;
-    uint64_t number = 0;
-    std::string path;
-};
-
-struct Injection {
-    FallibleCall call;
-    Fault fault = Fault::none;
-};
 
 class CallRecorder final : public Observer {
   public:
@@ -46,13 +33,18 @@ class CallRecorder final : public Observer {
     Fault fault_for(const FileCall& call) override;
     void end(const FileCall& call, std::optional<int64_t> result) override;
     void output(std::string_view bytes) override;
-    void before_output(const FileCall& call) override;
+    bool before_output(const FileCall& call) override;
+    void after_output() override { output_date_.reset(); }
     void before_signal(int signal) override;
     void thread_ended(pid_t thread) override;
+    // The workload has ended, and is about to run again.
+    void note_restart();
     // The workload has ended. Checks that the recorded calls reproduce the real directory.
     void finish();
 
-    const std::vector<FallibleCall>& fallible_calls() const { return fallible_; }
+    const FaultPlan& faults() const { return faults_; }
+    // Whether a mapping was assumed to repeat its stores, because the system does not show them.
+    bool has_assumed_stores() const { return has_assumed_stores_; }
     // Whether the initial state can be written back in place of the directory, with nothing lost.
     bool can_be_restored() const;
 
@@ -63,7 +55,7 @@ class CallRecorder final : public Observer {
         uint64_t covers = 0;
         std::vector<uint32_t> too_late;  // for a sync
         uint64_t context = 0;            // of a part of a submission
-        bool is_injected = false;
+        FaultPlan::Decision injected;
         std::map<uint64_t, InFlight> parts;  // by control block
     };
     struct SyncedRange {
@@ -88,6 +80,11 @@ class CallRecorder final : public Observer {
     void end_submission(const FileCall& call, InFlight flight);
     std::vector<SyncedRange> ranges_of_sync(const FileCall& call, NodeId node) const;
     void end_sync(const FileCall& call, const InFlight& flight, int error);
+    void add_sync(Sync sync);
+    void add_failed_sync(const FileCall& call, const InFlight& flight, Sync sync,
+                         const std::string& path, const std::string& text);
+    void evict_for(const FileCall& call);
+    void evict(NodeId node, const std::string& handle, SectorRange range);
     void end_on_names(const FileCall& call, NodeId node);
     void end_rename(const FileCall& call, NodeId moved);
 
@@ -103,7 +100,8 @@ class CallRecorder final : public Observer {
 
     Recording& recording_;
     const DirectoryOptions& options_;
-    const Injection injection_;
+    FaultPlan faults_;
+    bool has_assumed_stores_ = false;
     std::map<Inode, NodeId> inodes_;
     dev_t device_ = 0;
     DirectoryState names_;  // Only its names are kept up to date.
@@ -112,13 +110,11 @@ class CallRecorder final : public Observer {
     std::map<NodeId, os::Descriptor> mapped_;
     std::map<pid_t, InFlight> in_flight_;
     PartsInProgress parts_;
-    std::vector<FallibleCall> fallible_;
-    std::map<FallibleCall::Kind, uint64_t> fallible_counts_;
     CallSites call_sites_;
     std::map<std::string, uint32_t> site_numbers_{{"", 0}};
     Replies replies_{recording_};
-    uint64_t output_date_ = 0;           // of the output that is being written
-    std::vector<uint64_t> print_dates_;  // for each print call
+    std::optional<uint64_t> output_date_;  // of the output that is being written
+    std::vector<uint64_t> print_dates_;    // for each print call
 };
 
 }  // namespace cinnabar::crash::directory

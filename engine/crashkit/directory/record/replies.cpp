@@ -6,8 +6,7 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <filesystem>
-#include <fstream>
+#include <utility>
 
 #include "crashkit/directory/paths.hpp"
 
@@ -17,9 +16,17 @@ namespace {
 
 constexpr size_t kMessagesKept = 64;
 
-// These calls receive and send in one.
-bool forwards(const FileCall& call) {
-    return call.is("splice") || call.is("sendfile") || call.is("copy_file_range") || call.is("tee");
+// The rendezvous at which a listener learns of its clients.
+std::string clients_of(const std::string& listener) {
+    return listener + "/clients";
+}
+
+// Such a descriptor tells of the time or of chance.
+bool carries_nothing(const FileCall& call) {
+    constexpr unsigned kMemoryDevices = 1;  // such as /dev/urandom
+    const struct stat& status = call.status.value();
+    if (S_ISCHR(status.st_mode)) return major(status.st_rdev) == kMemoryDevices;
+    return (status.st_mode & S_IFMT) == 0 && link_target(call.handle) == "anon_inode:[timerfd]";
 }
 
 bool changes_path(const FileCall& call) {
@@ -43,12 +50,7 @@ Replies::Process& Replies::process_of(pid_t thread) {
     if (const auto known = threads_.find(thread); known != threads_.end())
         if (const auto process = processes_.find(known->second); process != processes_.end())
             return process->second;
-    pid_t number = thread, parent = 0;
-    std::ifstream status(process_path(thread) + "/status");
-    for (std::string line; parent == 0 && std::getline(status, line);) {
-        if (line.starts_with("Tgid:")) number = std::stoi(line.substr(5));
-        if (line.starts_with("PPid:")) parent = std::stoi(line.substr(5));
-    }
+    const auto [number, parent] = ancestry_of(thread);
     threads_[thread] = number;
     const auto known = processes_.find(parent);
     if (known != processes_.end())
@@ -76,20 +78,22 @@ bool Replies::shares_memory(Process& process) {
 }
 
 Replies::Clock Replies::clock_of(Process& process) {
-    if (process.is_writer || shares_memory(process)) return {now(), true};
-    return {std::max(process.clock.calls, floor_), process.clock.follows_reply};
+    if (process.is_writer || shares_memory(process)) return {now(), true, now()};
+    return {std::max(process.clock.calls, floor_), process.clock.follows_reply,
+            process.clock.replied};
 }
 
 Replies::Clock Replies::message_from(Process& process, const Channel& channel) {
     const Clock clock = clock_of(process);
     if (channel.kind == Channel::Kind::file)
         return {process.is_writer ? kPresent : clock.calls, false};
-    return {clock.calls, clock.follows_reply || channel.is_socket()};
+    return {clock.calls, clock.follows_reply || channel.is_socket(), clock.replied};
 }
 
 void Replies::advance(Process& process, Clock to) const {
     process.clock = {std::max(process.clock.calls, std::min(to.calls, now())),
-                     process.clock.follows_reply || to.follows_reply};
+                     process.clock.follows_reply || to.follows_reply,
+                     std::max(process.clock.replied, to.replied)};
 }
 
 Replies::Process& Replies::caller_of(const FileCall& call) {
@@ -136,6 +140,16 @@ bool Replies::begin(const FileCall& call) {
                 return static_cast<pid_t>(call.offset) != process.number;
             signal(process, call);
             break;
+        case Verb::lock:
+            publish(process, rendezvous_of(call.status.value()).value_or(""));
+            return true;
+        case Verb::connect: publish(process, clients_of(call.address)); return true;
+        case Verb::listen:
+            listeners_[call.status.value().st_ino] =
+                Channels::own_name(process.number, call.descriptor);
+            publish(process, listeners_[call.status->st_ino]);
+            break;
+        case Verb::accept:
         case Verb::reap:
         case Verb::wait: return true;
         default: break;
@@ -149,6 +163,12 @@ void Replies::end(const FileCall& call, std::optional<int64_t> result) {
     switch (call.verb) {
         case Verb::signal:
         case Verb::wait: return advance(process, {kPresent});
+        case Verb::lock: return learn(process, rendezvous_of(call.status.value()).value_or(""));
+        case Verb::connect:
+            learn(process, "");  // Any listener whose name is unknown may be the one.
+            return learn(process, call.address);
+        case Verb::accept:
+            return learn(process, clients_of(rendezvous_of(call.status.value()).value_or("")));
         case Verb::reap: return reap(process, call, *result);
         case Verb::receive:
             if (*result >= 0 || *result == -ECONNRESET) receive(process, call, *result);
@@ -158,15 +178,15 @@ void Replies::end(const FileCall& call, std::optional<int64_t> result) {
 }
 
 void Replies::send(Process& process, const FileCall& call) {
-    if (forwards(call)) process.shares_memory = true;  // What it has received is unknown.
+    if (call.forwards()) process.shares_memory = true;  // What it has received is unknown.
     const auto channel =
         channels_.of(process.number, call.descriptor, call.status.value()).outgoing;
     if (!channel) return;
-    if (process.stage == Stage::asked && channel->kind != Channel::Kind::file &&
+    if (process.stage == Stage::asked && channel->kind >= Channel::Kind::pipe &&
         call.descriptor != STDERR_FILENO)
         process.stage = Stage::replied;
     std::deque<Message>& sent = messages_[*channel].sent;
-    Clock clock = forwards(call) ? Clock{kPresent} : message_from(process, *channel);
+    Clock clock = call.forwards() ? Clock{kPresent} : message_from(process, *channel);
     if (!sent.empty()) clock.calls = std::max(clock.calls, sent.back().clock.calls);
     sent.push_back({clock, call.thread});
     if (sent.size() > kMessagesKept) sent.pop_front();
@@ -183,10 +203,9 @@ void Replies::end_send(Process& process, const FileCall& call, int64_t result) {
 
 // The messages that are still unread have told the process nothing.
 void Replies::receive(Process& process, const FileCall& call, int64_t result) {
-    constexpr unsigned kMemoryDevices = 1;  // such as /dev/urandom
-    const struct stat& status = call.status.value();
-    if (S_ISCHR(status.st_mode) && major(status.st_rdev) == kMemoryDevices) return;
-    const auto channel = channels_.of(process.number, call.descriptor, status).incoming;
+    if (carries_nothing(call)) return;
+    const auto channel =
+        channels_.of(process.number, call.descriptor, call.status.value()).incoming;
     if (!channel) return advance(process, {kPresent});
     const Messages& messages = messages_[*channel];
     if (result > 0 && process.stage <= Stage::replied) process.stage = Stage::asked;
@@ -202,6 +221,26 @@ void Replies::receive(Process& process, const FileCall& call, int64_t result) {
     for (; last > 0 && messages.sent[last].bytes.value_or(UINT64_MAX) <= unread; --last)
         unread -= *messages.sent[last].bytes;
     advance(process, messages.sent[last].clock);
+}
+
+std::optional<std::string> Replies::rendezvous_of(const struct stat& status) const {
+    if (!S_ISSOCK(status.st_mode))
+        return std::to_string(status.st_dev) + "/" + std::to_string(status.st_ino);
+    const auto listener = listeners_.find(status.st_ino);
+    return listener == listeners_.end() ? std::nullopt : std::optional(listener->second);
+}
+
+void Replies::publish(Process& process, const std::string& rendezvous) {
+    Rendezvous& one = rendezvous_[rendezvous];
+    one.calls = std::max(one.calls, clock_of(process).calls);
+    one.users.insert(process.number);
+}
+
+// A user that is killed gives up its lock or its socket unseen.
+void Replies::learn(Process& process, const std::string& rendezvous) {
+    const auto one = rendezvous_.find(rendezvous);
+    if (one == rendezvous_.end() || one->second.users == std::set{process.number}) return;
+    advance(process, {std::max(one->second.calls, last_kill_)});
 }
 
 void Replies::signal(Process& process, const FileCall& call) {
@@ -239,6 +278,8 @@ void Replies::change_outside(Process& process, const FileCall& call) {
 // A stream ends when its last descriptor is closed, so the highest clock of any closing is safe.
 void Replies::release(Process& process, int descriptor, const struct stat& status,
                       bool shuts_down) {
+    if (const auto held = rendezvous_of(status); held && rendezvous_.contains(*held))
+        publish(process, *held);
     if (!S_ISFIFO(status.st_mode) && !S_ISSOCK(status.st_mode)) return;
     const auto channel = channels_.of(process.number, descriptor, status).outgoing;
     if (!channel) return;
@@ -246,20 +287,16 @@ void Replies::release(Process& process, int descriptor, const struct stat& statu
     if (messages.is_shut_down) return;
     const Clock message = message_from(process, *channel);
     messages.released = {std::max(messages.released.value_or(Clock()).calls, message.calls),
-                         message.follows_reply};
+                         message.follows_reply,
+                         std::max(messages.released.value_or(Clock()).replied, message.replied)};
     messages.is_shut_down = shuts_down && channel->kind != Channel::Kind::other_sockets;
 }
 
 // Closing the reading end of a pipe tells its reader nothing.
 void Replies::release_all(Process& process, pid_t thread) {
-    std::error_code error;
-    for (std::filesystem::directory_iterator at(process_path(thread) + "/fd", error), end;
-         !error && at != end; at.increment(error)) {
-        struct stat link = {}, status = {};
-        if (::lstat(at->path().c_str(), &link) == 0 && (link.st_mode & S_IWUSR) != 0 &&
-            ::stat(at->path().c_str(), &status) == 0)
-            release(process, std::stoi(at->path().filename()), status, false);
-    }
+    for (const OpenDescriptor& open : descriptors_of(thread))
+        if (open.is_writable || !S_ISFIFO(open.status.st_mode))
+            release(process, open.number, open.status, false);
 }
 
 void Replies::exit(Process& process, uint64_t calls) {
@@ -267,7 +304,8 @@ void Replies::exit(Process& process, uint64_t calls) {
     paths_[process_path(process.number)] = calls;
     const auto parent = processes_.find(process.parent);
     if (parent == processes_.end()) return;
-    parent->second.children_ended[process.number] = {calls, process.clock.follows_reply};
+    parent->second.children_ended[process.number] = {calls, process.clock.follows_reply,
+                                                     process.clock.replied};
     parent->second.is_writer = parent->second.is_writer || process.is_writer;
 }
 
@@ -303,10 +341,15 @@ void Replies::thread_ended(pid_t thread) {
     exit(process.mapped(), now());
 }
 
-uint64_t Replies::date_of_output(const FileCall& call) {
+Replies::Date Replies::date_output(const FileCall& call) {
     Process& process = caller_of(call);
-    if (!process.clock.follows_reply || forwards(call) || shares_memory(process)) return now();
-    return std::max(process.clock.calls, floor_);
+    Clock& clock = process.clock;
+    const bool is_followed = clock.follows_reply && !call.forwards() && !shares_memory(process);
+    clock.calls = is_followed ? std::max(clock.calls, floor_) : now();
+    const auto sync =
+        std::ranges::lower_bound(recording_.syncs, time_of(clock.replied), {}, &Sync::time);
+    return {clock.calls, std::exchange(clock.replied, 0) != 0 && sync != recording_.syncs.end() &&
+                             sync->time < time_of(clock.calls)};
 }
 
 }  // namespace cinnabar::crash::directory

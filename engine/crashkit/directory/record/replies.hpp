@@ -5,15 +5,17 @@
 // can have influenced it. Messages on sockets and pipes carry the sender's clock. A process that
 // has received a reply could have printed as soon as its clock allows, and its output is dated so.
 //
-// A clock that is too high only hides a violation, and one that is too low invents one. So any
-// other sign of communication sets the clock to the present: shared memory, signals, locks, a look
-// at the tested directory, or data from a sender that is not traced.
+// A clock that is too high only hides a violation, and one that is too low invents one. Files,
+// eventfds, file locks, listening sockets and signals carry clocks too. Where the cause cannot be
+// followed, the clock is set to the present: for shared memory, System V IPC, a look at the tested
+// directory, and data from a sender that is not traced.
 #pragma once
 
 #include <cstdint>
 #include <deque>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "crashkit/directory/model/recording.hpp"
@@ -39,8 +41,13 @@ class Replies {
     void note_signal() { last_kill_ = now(); }
     void thread_ended(pid_t thread);
 
-    // How many recorded calls must precede what this call prints.
-    uint64_t date_of_output(const FileCall& call);
+    struct Date {
+        uint64_t calls = 0;  // So many recorded calls must precede the output.
+        // A sync followed the last reply, and the process may have learnt of it in another way.
+        bool may_hide_early_reply = false;
+    };
+    // The call is about to print. Whatever its process causes afterwards is dated no earlier.
+    Date date_output(const FileCall& call);
 
   private:
     static constexpr uint64_t kPresent = UINT64_MAX;  // at the time when it is received
@@ -48,6 +55,12 @@ class Replies {
     struct Clock {
         uint64_t calls = 0;
         bool follows_reply = false;
+        uint64_t replied = 0;  // A writer sent the last reply after so many calls; 0 if none did.
+    };
+    // A file lock or a socket's name, by which each user learns what the earlier ones knew.
+    struct Rendezvous {
+        uint64_t calls = 0;
+        std::set<pid_t> users;
     };
     // How far a process has come with a request. A new request does not undo the last two stages.
     enum class Stage : uint8_t { idle, asked, replied, synced_after_reply, signalled };
@@ -84,6 +97,9 @@ class Replies {
     void send(Process& process, const FileCall& call);
     void end_send(Process& process, const FileCall& call, int64_t result);
     void receive(Process& process, const FileCall& call, int64_t result);
+    std::optional<std::string> rendezvous_of(const struct stat& status) const;
+    void publish(Process& process, const std::string& rendezvous);
+    void learn(Process& process, const std::string& rendezvous);
     void signal(Process& process, const FileCall& call);
     void reap(Process& process, const FileCall& call, int64_t result);
     void change_outside(Process& process, const FileCall& call);
@@ -98,6 +114,8 @@ class Replies {
     std::map<pid_t, pid_t> threads_;  // and their processes
     std::map<pid_t, Process> processes_;
     std::map<Channel, Messages> messages_;
+    std::map<std::string, Rendezvous> rendezvous_;
+    std::map<ino_t, std::string> listeners_;  // and their names
     // The clocks of the last changes outside of the directory. A path that ends with a slash stands
     // for the list of a directory's names.
     std::map<std::string, uint64_t> paths_;

@@ -99,6 +99,7 @@ class Session {
             if (thread < 0) return finish(ending_.value_or(Ending()));
             if (thread > 0) handle(thread, status);
             enter_waiting();
+            if (is_killed_) return finish({Ending::Kind::killed, 0});
             if (ending_ && !job_.waits_for_descendants) return finish(*ending_);
             if (!job_.goes_on()) return finish({Ending::Kind::stopped, 0});
             if (std::chrono::duration_cast<std::chrono::milliseconds>(TraceClock::now() - begin) >
@@ -112,8 +113,9 @@ class Session {
   private:
     struct Followed {
         FileCall call;
-        std::function<void()> restore_arguments = {};
+        std::function<void()> at_return = {};
         uint32_t first_completion = 0;
+        bool is_output = false;
     };
 
     std::string names() const {
@@ -168,6 +170,9 @@ class Session {
             if (thread == first_)
                 ending_ = WIFEXITED(status) ? Ending{Ending::Kind::exited, WEXITSTATUS(status)}
                                             : Ending{Ending::Kind::signalled, WTERMSIG(status)};
+            for (const int fatal : {SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGABRT, SIGTRAP, SIGSYS})
+                if (WIFSIGNALED(status) && WTERMSIG(status) == fatal && fatal_signal_ == 0)
+                    fatal_signal_ = fatal;
             threads_.erase(thread);
             abandon(thread);
             observer_.thread_ended(thread);
@@ -180,7 +185,7 @@ class Session {
             waiting_.push_back(thread.first);
             return true;
         });
-        while (alone_ == 0 && !waiting_.empty()) {
+        while (alone_ == 0 && !is_killed_ && !waiting_.empty()) {
             const pid_t next = waiting_.front();
             waiting_.pop_front();
             enter(next);
@@ -215,8 +220,8 @@ class Session {
         if ((call->verb == Verb::write || call->verb == Verb::send) && call->status &&
             call->status->st_ino == output_status_.st_ino &&
             call->status->st_dev == output_status_.st_dev) {
-            observer_.before_output(*call);
-            return resume(thread);
+            if (!observer_.before_output(*call)) return resume(thread);
+            return follow({.call = std::move(*call), .is_output = true}, true);
         }
         const Observer::Next next = observer_.begin(*call);
         if (next == Observer::Next::ignore) return resume(thread);
@@ -226,19 +231,25 @@ class Session {
         }
         Followed followed{std::move(*call)};
         const Fault fault = observer_.fault_for(followed.call);
+        is_killed_ = fault == Fault::kill;
+        if (is_killed_) return;
         if (fault == Fault::short_write)
-            followed.restore_arguments = shorten_write(followed.call, info->seccomp.args);
-        if (fault != Fault::none && !followed.restore_arguments) {
-            const int error = fault == Fault::io            ? EIO
-                              : fault == Fault::unsupported ? ENOSYS
-                                                            : ENOSPC;
-            fail_call(thread, error);
-            observer_.end(followed.call, -error);
+            followed.at_return = shorten_write(followed.call, info->seccomp.args);
+        if (fault == Fault::late_io || fault == Fault::late_no_space)
+            followed.at_return = fail_after_write(followed.call, error_of(fault));
+        if (fault != Fault::none && !followed.at_return) {
+            fail_call(thread, error_of(fault));
+            observer_.end(followed.call, -error_of(fault));
             return resume(thread);
         }
         if (followed.call.verb == Verb::submit)
             followed.first_completion = next_completion(followed.call);
-        if (next == Observer::Next::follow_alone) alone_ = thread;
+        follow(std::move(followed), next == Observer::Next::follow_alone);
+    }
+
+    void follow(Followed followed, bool is_alone) {
+        const pid_t thread = followed.call.thread;
+        if (is_alone) alone_ = thread;
         followed_[thread] = std::move(followed);
         resume(thread, PTRACE_SYSCALL);
     }
@@ -247,8 +258,12 @@ class Session {
         if (alone_ == thread) alone_ = 0;
         const auto entry = followed_.extract(thread);
         if (!entry) return;
-        auto& [call, restore_arguments, first_completion] = entry.mapped();
-        if (restore_arguments && result) restore_arguments();
+        auto& [call, at_return, first_completion, is_output] = entry.mapped();
+        if (is_output) {
+            read_output();
+            return observer_.after_output();
+        }
+        if (at_return && result) at_return();
         if (call.verb == Verb::submit && result > 0)
             await_parts(call, static_cast<uint64_t>(*result), first_completion);
         observer_.end(call, result);
@@ -272,6 +287,7 @@ class Session {
         while (!followed_.empty()) leave(followed_.begin()->first, std::nullopt);
         while (read_output()) {
         }
+        ending.fatal_signal = fatal_signal_;
         return ending;
     }
 
@@ -305,6 +321,8 @@ class Session {
     std::string buffer_ = std::string(size_t{64} << 10, '\0');
     pid_t first_ = 0;
     std::optional<Ending> ending_;  // of the first process
+    int fatal_signal_ = 0;
+    bool is_killed_ = false;
     std::set<pid_t> threads_;
     std::map<pid_t, Followed> followed_;
     pid_t alone_ = 0;            // The thread whose call excludes all others.
@@ -313,6 +331,11 @@ class Session {
 };
 
 }  // namespace
+
+int error_of(Fault fault) {
+    if (fault == Fault::unsupported) return ENOSYS;
+    return fault == Fault::io || fault == Fault::late_io ? EIO : ENOSPC;
+}
 
 void write_all(int descriptor, std::string_view bytes) {
     while (!bytes.empty()) {

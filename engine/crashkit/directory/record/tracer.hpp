@@ -16,8 +16,19 @@
 
 namespace cinnabar::crash::directory {
 
-// What the tracer does to a call. A write that cannot be made shorter fails with ENOSPC.
-enum class Fault : uint8_t { none, io, no_space, short_write, unsupported };
+// What the tracer does to a call.
+enum class Fault : uint8_t {
+    none,
+    io,
+    no_space,
+    unsupported,
+    short_write,  // A write that cannot be made shorter fails with ENOSPC.
+    // These two execute a write. The observer gets its result, and the thread gets the error.
+    late_io,
+    late_no_space,
+    kill,  // All processes are killed before the call.
+};
+int error_of(Fault fault);
 
 // If one of its functions throws, all traced processes are killed, and a call that is about to
 // begin is not executed.
@@ -38,7 +49,9 @@ class Observer {
     virtual void end(const FileCall& call, std::optional<int64_t> result) = 0;
     // Output is delivered before any call that its writer makes later.
     virtual void output(std::string_view bytes) = 0;
-    virtual void before_output(const FileCall&) {}
+    // If it returns true, the call runs alone, and all its output precedes after_output().
+    virtual bool before_output(const FileCall&) { return false; }
+    virtual void after_output() {}
     virtual void before_signal(int) {}
     virtual void thread_ended(pid_t) {}
 };
@@ -59,12 +72,13 @@ struct Job {
 };
 
 struct Ending {
-    enum class Kind : uint8_t { exited, signalled, timed_out, stopped };
+    enum class Kind : uint8_t { exited, signalled, timed_out, stopped, killed };
 
     Kind kind = Kind::exited;
     int number = 0;  // the exit code or the signal of the first process
     // The names of the programs that a job which waits for its descendants has timed out on.
     std::string running = {};
+    int fatal_signal = 0;  // Some process has died of this fault of its own, such as SIGSEGV.
 
     // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 takes the implicit 0 for a pointer.
     friend auto operator<=>(const Ending&, const Ending&) = default;

@@ -1,8 +1,11 @@
 #include "crashkit/directory/record/workload.hpp"
 
 #include <fcntl.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <cstdlib>
 #include <cstring>
 
 #include "crashkit/directory/failures.hpp"
@@ -11,8 +14,6 @@
 #include "crashkit/explain/violation.hpp"
 
 namespace cinnabar::crash::directory {
-
-namespace {
 
 std::string text_of_ending(const Ending& ending, std::chrono::milliseconds time_max) {
     switch (ending.kind) {
@@ -25,9 +26,22 @@ std::string text_of_ending(const Ending& ending, std::chrono::milliseconds time_
         case Ending::Kind::timed_out:
             return "the workload and its child processes did not finish within " +
                    std::to_string(time_max.count()) + " ms (still running: " + ending.running + ")";
+        case Ending::Kind::killed: return "";
         case Ending::Kind::stopped: break;
     }
     return "the workload was interrupted";
+}
+
+namespace {
+
+std::string last_words_in(int file) {
+    constexpr off_t kBytesMax = 600;
+    const off_t end = ::lseek(file, 0, SEEK_END);
+    std::string text(static_cast<size_t>(std::clamp<off_t>(end, 0, kBytesMax)), ' ');
+    if (::pread(file, text.data(), text.size(), end - std::ssize(text)) < 0) return "";
+    std::ranges::replace(text, '\n', ' ');
+    text.erase(text.find_last_not_of(' ') + 1);
+    return text.empty() ? "" : in_quotes(text);
 }
 
 void find_operations(const Subject& subject, Recording& recording) {
@@ -53,26 +67,44 @@ WorkloadRun record_workload(Context& context, Subject& subject, std::chrono::mil
                      "failing calls need to restore " + in_quotes(recording.root) +
                          " before each run, but it holds a mount point, a hard link to the "
                          "outside, or a file of another user or group; test a copy of it");
-    const auto work = [&](int output) {
-        if (injection.fault != Fault::none)
-            ::dup2(::open("/dev/null", O_WRONLY | O_CLOEXEC), STDERR_FILENO);
-        return subject.work(output);
+    const os::Descriptor errors(::memfd_create("cinnabar-errors", MFD_CLOEXEC));
+    if (::fcntl(errors.get(), F_SETFL, O_APPEND) != 0) throw_system_error("cannot create a file");
+    const auto trace = [&](bool is_restart) {
+        const auto work = [&](int output) {
+            if (injection.fault != Fault::none || injection.restarts)
+                ::dup2(errors.get(), STDERR_FILENO);
+            if (is_restart) ::setenv("CINNABAR_RESTARTED", "1", 1);
+            return subject.work(recording.output, output);
+        };
+        if (context.input_at >= 0) ::lseek(STDIN_FILENO, context.input_at, SEEK_SET);
+        return context.tracer.run({.body = work,
+                                   .watched = recording.root,
+                                   .filter = Filter(Traced::workload),
+                                   .time_max = time_max,
+                                   .waits_for_descendants = true,
+                                   .goes_on = context.goes_on},
+                                  recorder);
     };
     const auto begin = std::chrono::steady_clock::now();
-    run.ending = context.tracer.run({.body = work,
-                                     .watched = recording.root,
-                                     .filter = Filter(Traced::workload),
-                                     .time_max = time_max,
-                                     .waits_for_descendants = true,
-                                     .goes_on = context.goes_on},
-                                    recorder);
+    run.ending = trace(false);
     run.time = std::chrono::duration_cast<std::chrono::milliseconds>(
         std::chrono::steady_clock::now() - begin);
     recording.workload_end = text_of_ending(run.ending, time_max);
+    run.has_injected = recorder.faults().has_injected();
+    if (injection.restarts && run.ending.kind != Ending::Kind::stopped) {
+        recorder.note_restart();
+        run.restart = trace(true);
+        if (run.restart->kind == Ending::Kind::stopped) run.ending = *run.restart;
+    }
     if (run.ending.kind == Ending::Kind::stopped) return run;
+    run.last_words = last_words_in(errors.get());
     recorder.finish();
     find_operations(subject, recording);
-    run.fallible_calls = recorder.fallible_calls();
+    run.fallible_calls = recorder.faults().calls();
+    if (recorder.has_assumed_stores())
+        context.remark(
+            "a file was mapped for writing after a failed sync, and is assumed to be written again "
+            "there; to see which pages are, test on a disk with Linux 6.5 or later");
     return run;
 }
 

@@ -15,10 +15,16 @@ struct WorkloadRun {
     Ending ending = {};
     std::vector<FallibleCall> fallible_calls = {};
     std::chrono::milliseconds time{0};
+    // These are for a run with an injection.
+    bool has_injected = false;
+    std::optional<Ending> restart = {};
+    std::string last_words = {};  // the end of its standard error, in quotes
 };
 
-// With an injection, the run's standard error is discarded. A recording that the caller has stopped
-// is incomplete. Throws NotModelled and Failed.
+// It is empty if the workload has ended well.
+std::string text_of_ending(const Ending& ending, std::chrono::milliseconds time_max);
+
+// A recording that the caller has stopped is incomplete. Throws NotModelled and Failed.
 WorkloadRun record_workload(Context& context, Subject& subject, std::chrono::milliseconds time_max,
                             const Injection& injection = {});
 

@@ -21,6 +21,7 @@ namespace cinnabar::crash::directory {
 namespace {
 
 constexpr uint64_t kSparedBytes = uint64_t{256} << 10;  // A smaller file is written anew.
+constexpr uint64_t kComparedBytes = uint64_t{1} << 20;
 constexpr size_t kWriteBytes = size_t{1} << 20;
 
 void check_written(bool succeeded, const std::string& path) {
@@ -341,9 +342,46 @@ void DirectoryImage::invalidate(const ImageChanges& changes) {
     for (const auto& [inode, offset, length] : changes.ranges) {
         const auto known = inodes_.find(inode);
         if (known == inodes_.end()) continue;
-        copies_.at(known->second).stale.push_back(recording_.store.range_of(offset, length));
+        // This change hides any other of the same file from has_unexplained_change().
+        Copy& copy = copies_.at(known->second);
+        copy.stale.push_back(copy.content->size <= kComparedBytes
+                                 ? SectorRange()
+                                 : recording_.store.range_of(offset, length));
         outdated_.insert(known->second);
     }
+}
+
+bool DirectoryImage::is_spoiled(std::string path) const {
+    while (!path.empty() && !spoiled_.contains(path)) path = parent_of(path);
+    return spoiled_.contains(path);
+}
+
+// Everything has the modification time of the recording, so a change gives it another.
+bool DirectoryImage::differs(const std::string& path, NodeId node) const {
+    const std::string real = joined(root_, path);
+    struct stat status = {};
+    if (::lstat(real.c_str(), &status) != 0) return errno != EACCES;
+    const Copy& copy = copies_.at(node);
+    const Node::Kind kind = recording_.nodes[node].kind;
+    if (copy.content && inode_of(status) != copy.inode) return true;
+    if (kind != Node::Kind::directory)
+        return kind != Node::Kind::special && copy.stale.empty() &&
+               (modification_time(status) != copy.attributes.modified ||
+                (copy.content && static_cast<uint64_t>(status.st_size) != copy.content->size));
+    if (!S_ISDIR(status.st_mode)) return true;
+    if (modification_time(status) == state_.attributes_of(node).modified) return false;
+    std::error_code ignored;
+    for (const auto& entry : std::filesystem::directory_iterator(real, ignored))
+        if (const std::string below = joined(path, entry.path().filename());
+            !placed_.contains(below) && !spoiled_.contains(below))
+            return true;
+    return false;
+}
+
+bool DirectoryImage::has_unexplained_change() const {
+    return std::ranges::any_of(placed_, [this](const auto& one) {
+        return differs(one.first, one.second) && !is_spoiled(one.first);
+    });
 }
 
 }  // namespace cinnabar::crash::directory

@@ -46,6 +46,10 @@ class DirectoryImage {
     const std::string& root() const { return root_; }
     void install(DirectoryState state);
     void invalidate(const ImageChanges& changes);
+    // Whether a name or a file differs in a way that invalidate() was not told of.
+    bool has_unexplained_change() const;
+    // The next state gets new files, so descriptors and mappings of the old ones do not reach it.
+    void invalidate_all() { spoiled_.insert(""); }
     // The kinds of attributes that the system did not let it set.
     const std::set<std::string>& refused() const { return refused_; }
 
@@ -60,6 +64,8 @@ class DirectoryImage {
 
     std::string path_of(NodeId node, const Copy& copy) const;
     NodeId node_at(const std::string& path) const;
+    bool is_spoiled(std::string path) const;
+    bool differs(const std::string& path, NodeId node) const;
     void unlock_above(const std::string& path);
     void erase(const std::string& path, bool is_intact);
     void create(const std::string& path, NodeId node);

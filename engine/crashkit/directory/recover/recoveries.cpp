@@ -100,6 +100,7 @@ void Recoveries::start(Run& run, const DirectoryState& state, std::string_view p
     if (running_ == slots_.size())
         slots_.emplace_back(context_, recording_, subject_, static_cast<uint32_t>(slots_.size()));
     Slot& slot = *std::ranges::find(slots_, nullptr, &Slot::run);
+    if (context_.has_outside_checker) slot.image.invalidate_all();
     slot.image.install(state);
     for (const std::string& refused : slot.image.refused())
         context_.remark(
@@ -128,6 +129,15 @@ void Recoveries::finish_one() {
     Slot& slot = *std::next(slots_.begin(), static_cast<ptrdiff_t>(*ready));
     Recovered recovered = slot.worker.finish();
     slot.image.invalidate(recovered.changes);
+    // A store through a mapping need not change a file's time, so a likely hand-over counts too.
+    if (!context_.has_outside_checker &&
+        ((recovered.has_connected && !recovered.has_opened_a_file) ||
+         slot.image.has_unexplained_change())) {
+        context_.has_outside_checker = true;
+        context_.remark(
+            "a process that the recovery has not started seems to use its image, so each image is "
+            "built anew, and that process is not itself crashed");
+    }
     Run& run = *std::exchange(slot.run, nullptr);
     --running_;
     ++count_;
@@ -135,7 +145,7 @@ void Recoveries::finish_one() {
     run.found_address_in_use = recovered.found_address_in_use;
     for (const std::string& pattern : recovered.changes.patterns)
         run.pattern_of_changes += std::hash<std::string>()(pattern);
-    has_opened_ = has_opened_ || recovered.has_opened_its_image;
+    has_opened_ = has_opened_ || recovered.has_opened_its_image || context_.has_outside_checker;
     if (!recovered.original_opened.empty())
         context_.remark("the recovery reads " + in_quotes(recovered.original_opened) +
                         " in the tested directory instead of its image: is an absolute path stored "

@@ -19,7 +19,8 @@ void each_field(ImageChanges::Range& value, auto& each) {
 void each_field(Recovered& value, auto& each) {
     each(value.ending.kind, value.ending.number, value.said, value.changes.ranges,
          value.changes.paths, value.changes.patterns, value.has_opened_its_image,
-         value.found_address_in_use, value.original_opened);
+         value.found_address_in_use, value.original_opened, value.has_opened_a_file,
+         value.has_connected);
 }
 
 namespace {
@@ -31,6 +32,7 @@ class RecoveryWatch final : public Observer {
         : tested_(tested), recording_(recording), image_(image) {}
 
     Next begin(const FileCall& call) override {
+        if (call.verb == Verb::connect) return Next::follow;
         check_access(call);
         if (call.is("bind") || call.verb == Verb::allocate) {
             recovered.changes.note(image_, call);
@@ -51,6 +53,8 @@ class RecoveryWatch final : public Observer {
         if ((error == ENOSPC || error == EDQUOT) && relative_to(image_, call.path))
             throw Failed(Errc::io, "there is no space left for the recovery in " +
                                        in_quotes(image_) + "; choose a larger image directory");
+        if (call.verb == Verb::connect && (error == 0 || error == EINPROGRESS))
+            recovered.has_connected = true;
         if (error == EADDRINUSE) recovered.found_address_in_use = true;
         if (call.is("bind") || call.verb == Verb::allocate || (result && *result <= 0)) return;
         for (const FileCall& part : call.parts)
@@ -80,7 +84,10 @@ class RecoveryWatch final : public Observer {
                 "the recovery was stopped before it changed " + in_quotes(*outside) +
                     " through a link that leads out of the directory; replace the link with "
                     "its target");
-        if (relative_to(image_, call.path)) recovered.has_opened_its_image = true;
+        if (relative_to(image_, call.path)) {
+            recovered.has_opened_its_image = true;
+            if (call.is_on_regular_file()) recovered.has_opened_a_file = true;
+        }
         const auto original = relative_to(tested_, call.path);
         if (original && recovered.original_opened.empty() && call.is_on_regular_file() &&
             std::ranges::count(recording_.calls, *original, &Call::path) > 0)

@@ -18,6 +18,8 @@ struct Recovered {
     std::string said;
     ImageChanges changes;
     bool has_opened_its_image = false;
+    bool has_opened_a_file = false;  // of its image
+    bool has_connected = false;
     bool found_address_in_use = false;
     std::string original_opened;  // a file that the workload changed, outside of the image
 };

@@ -1,5 +1,7 @@
 #include "crashkit/directory/search/examination.hpp"
 
+#include <filesystem>
+
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/paths.hpp"
 #include "crashkit/directory/search/fixes.hpp"
@@ -10,33 +12,45 @@ namespace cinnabar::crash::directory {
 
 namespace {
 
-void try_fixes(Context& context, const Examination& examination, const Search& search,
-               Recoveries& recoveries, std::vector<Violation>& violations) {
+void try_fixes(Context& context, const Examination& examination, std::chrono::milliseconds time,
+               Recoveries& recoveries, std::vector<Explanation>& all) {
     uint64_t tried = 0;
     try {
-        for (size_t index = 0; index < violations.size(); ++index)
-            if (const Explanation& found = search.found()[index];
-                found.has_fix && tried++ < examination.options.fixes_max)
-                violations[index].fix =
-                    try_fix(context, examination.recording, recoveries, examination.subject, found,
-                            search.time_for_a_fix());
+        for (Explanation& found : all)
+            if (found.blamed_change && tried++ < examination.options.fixes_max)
+                found.violation.fix = try_fix(context, examination.recording, recoveries,
+                                              examination.subject, found, time);
     } catch (const Stopped&) {
     } catch (const Failed& failure) {
         context.remark(std::string("a fix was not tried: ") + failure.what());
     }
 }
 
-void write_files(const Examination& examination, const Search& search,
-                 std::vector<Violation>& violations) {
+// Returns false if the violation has a new cause.
+bool count_if_known(std::vector<Violation>& known, const Violation& violation) {
+    const auto same = std::ranges::find(known, violation.cause, &Violation::cause);
+    if (same == known.end()) return false;
+    same->images += violation.images;
+    same->crash_points += violation.crash_points;
+    return true;
+}
+
+void add_violations(Context& context, const Examination& examination,
+                    const std::vector<Explanation>& all) {
     const std::string &images = examination.options.image_folder,
                       &pages = examination.options.page_folder;
     const auto saved = caught<void>([&] {
-        if (!images.empty() && !violations.empty() && examination.annotate)
-            save(examination.recording, joined(images, kSecondRecordingFile));
+        if (images.empty() || all.empty() || !examination.annotate) return;
+        size_t number = 2;
+        while (std::filesystem::exists(recording_path(images, number))) ++number;
+        save(examination.recording, recording_path(images, number));
     });
-    for (size_t index = 0; index < violations.size(); ++index) {
-        const Explanation& found = search.found()[index];
-        Violation& violation = violations[index];
+    for (const Explanation& found : all) {
+        if (!examination.scope.circumstance.empty() &&
+            count_if_known(context.violations, found.violation))
+            continue;
+        const size_t index = context.violations.size();
+        Violation& violation = context.violations.emplace_back(found.violation);
         if (examination.annotate) examination.annotate(violation);
         const std::string name = "violation-" + std::to_string(index + 1);
         if (!saved) explain::note(saved.error().message, violation);
@@ -59,6 +73,11 @@ void write_files(const Examination& examination, const Search& search,
 
 }  // namespace
 
+std::string recording_path(const std::string& image_folder, size_t number) {
+    return joined(image_folder, "cinnabar-recording") +
+           (number == 1 ? "" : "." + std::to_string(number));
+}
+
 std::string text_of_stage(const char* name, uint64_t searched, uint64_t all, uint64_t unfinished) {
     return std::string("; ") + name + ": " + std::to_string(searched) + " of " +
            std::to_string(all) +
@@ -73,8 +92,8 @@ Examined examine(Context& context, const Examination& examination) {
     Recoveries recoveries(context, recording, examination.subject, examination.jobs,
                           examination.may_refuse);
     const Timeline timeline(recording, model);
-    Search search(timeline, recoveries, examination.subject, examination.options, examination.scope,
-                  checksum_of(recording, model));
+    Search search(context.options, timeline, recoveries, examination.subject, examination.options,
+                  examination.scope, checksum_of(recording, model));
     context.progress = [&] { return examination.stage + search.progress(); };
     bool is_complete = false;
     Examined examined;
@@ -88,9 +107,18 @@ Examined examine(Context& context, const Examination& examination) {
     }
     Report& report = examined.report = search.report();
     report.stopped = report.stopped || !is_complete;
-    if (is_complete) try_fixes(context, examination, search, recoveries, report.violations);
+    examined.is_interrupted = !is_complete;
+    std::vector<Explanation> found;
+    for (const Explanation& one : search.found())
+        if (!count_if_known(context.violations, one.violation)) found.push_back(one);
+    if (is_complete) try_fixes(context, examination, search.time_for_a_fix(), recoveries, found);
     report.recoveries = recoveries.count();
-    write_files(examination, search, report.violations);
+    add_violations(context, examination, found);
+    for (const Explanation& one : search.accepted()) {
+        if (count_if_known(context.accepted, one.violation)) continue;
+        context.accepted.emplace_back(one.violation).replay.clear();
+        if (examination.annotate) examination.annotate(context.accepted.back());
+    }
     examined.time_max = search.time_max();
     examined.repaired = search.repaired_images();
     examined.repaired_count = search.repaired_count();

@@ -11,9 +11,9 @@
 
 namespace cinnabar::crash::directory {
 
-inline constexpr const char* kRecordingFile = "cinnabar-recording";
-// The recording of a recovery, or of a run with a failing call, in which a violation was found.
-inline constexpr const char* kSecondRecordingFile = "cinnabar-recording.2";
+// Number 1 is the workload's recording. The next ones are those of recoveries and of runs with a
+// failing call in which a violation was found.
+std::string recording_path(const std::string& image_folder, size_t number);
 
 // A second recording gets little time, and at least so many of its likely images.
 inline constexpr uint64_t kSecondImagesMin = 16;
@@ -31,7 +31,8 @@ struct Examination {
 };
 
 struct Examined {
-    Report report;
+    Report report;  // Its violations are in the context.
+    bool is_interrupted = false;
     std::chrono::milliseconds time_max{0};  // that the search was given
     std::vector<RepairedImage> repaired = {};
     uint64_t repaired_count = 0;  // The list has only some of them.
@@ -43,7 +44,7 @@ struct Examined {
 // For the sentence on the rounds: "; failing calls: 20 of 24, 3 of them with unfinished rounds".
 std::string text_of_stage(const char* name, uint64_t searched, uint64_t all, uint64_t unfinished);
 
-// If the caller ends the run, the report has `stopped` set. Throws Failed.
+// Adds what it finds to the context. Throws Failed.
 Examined examine(Context& context, const Examination& examination);
 
 }  // namespace cinnabar::crash::directory

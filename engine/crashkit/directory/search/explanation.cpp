@@ -5,6 +5,8 @@
 
 #include "crashkit/crash/budget.hpp"
 #include "crashkit/directory/model/call_text.hpp"
+#include "crashkit/directory/paths.hpp"
+#include "crashkit/directory/search/causes.hpp"
 #include "crashkit/explain/earlier.hpp"
 #include "crashkit/explain/reduce.hpp"
 #include "crashkit/explain/violation.hpp"
@@ -14,6 +16,27 @@ namespace cinnabar::crash::directory {
 namespace {
 
 constexpr size_t kPromisesMax = 16;  // So many of the last acknowledgements can be named.
+
+// Whether a program has to make the first call before the call of this change, so that no sync can
+// make the change durable first.
+bool must_precede(const Recording& recording, const Call& first, const Change& change) {
+    const Call& second = recording.calls[change.call];
+    const auto leads_to_second = [&](const std::string& path) {
+        return relative_to(path, second.path) || relative_to(path, second.source);
+    };
+    switch (first.action) {
+        case Call::Action::create:
+        case Call::Action::truncate:
+        case Call::Action::allocate:
+            return first.node == second.node || leads_to_second(first.path);
+        case Call::Action::remove: return leads_to_second(first.path);
+        case Call::Action::rename:
+            return leads_to_second(first.source) || first.path == second.source;
+        default:
+            return first.node == second.node && second.action == Call::Action::write &&
+                   (change.appends || change.kind == Change::Kind::growth);
+    }
+}
 
 }  // namespace
 
@@ -36,6 +59,21 @@ Explanation Explainer::explain(size_t index, CrashPoint& point, Verdict verdict,
         violation.order = finding.lost_store->where + " must be durable before " +
                           deadline_of(point, *finding.lost_store);
     }
+    const Recording& recording = timeline_.recording();
+    const auto &lost = finding.lost_store, &survivor = finding.surviving_store;
+    std::string replaced = lost ? recording.calls[lost->call].path : "";
+    if (lost && survivor && survivor->call < lost->call &&
+        must_precede(recording, recording.calls[survivor->call],
+                     recording.changes[lost->sequence])) {
+        finding.fix.reset();
+        violation.order = "no sync helps: " + lost->where + " must survive together with " +
+                          survivor->where + ", which has to come first";
+        if (const std::string& above = recording.calls[survivor->call].path;
+            relative_to(above, replaced))
+            replaced = above;
+    }
+    violation.cause = message_in_cause(violation.what) + std::string(kCauseSeparator) +
+                      "lost: " + (lost ? call_in_cause(recording, lost->call) : "no single call");
     violation.source = source_of(finding);
     Explanation explanation{std::move(violation), point.state(), point.time()};
     const std::vector<bool> survives = point.survivors();
@@ -46,6 +84,7 @@ Explanation Explainer::explain(size_t index, CrashPoint& point, Verdict verdict,
         explanation.blamed_call = finding.lost_store->call;
     }
     explanation.has_fix = finding.fix.has_value();
+    explanation.replaced = std::move(replaced);
     if (!options_.page_folder.empty())
         explanation.page = page_content(timeline_, point, finding, subject_);
     return explanation;

@@ -19,7 +19,8 @@ struct Explanation {
     std::vector<uint32_t> lost_changes = {};  // All that the state lacks, in order.
     std::optional<size_t> blamed_change = {};
     std::optional<uint64_t> blamed_call = {};
-    bool has_fix = false;  // A sync of that change may help.
+    bool has_fix = false;       // A sync of that change may help.
+    std::string replaced = {};  // Otherwise it may help to replace this path by a rename.
     std::optional<PageContent> page = {};
 };
 

@@ -1,17 +1,13 @@
 // Runs the workload again with one failing call at a time, and searches the crash points after it.
 #pragma once
 
-#include <sys/types.h>
-
 #include "crashkit/directory/record/workload.hpp"
 #include "crashkit/directory/search/examination.hpp"
 
 namespace cinnabar::crash::directory {
 
-// `examined` is the clean result of the first run, and gets what is found. That run began to read
-// standard input at `input_at`, unless that is negative. The directory is left as the first run
-// left it. Throws Failed.
-void fail_calls(Context& context, const WorkloadRun& first, Subject& subject, off_t input_at,
-                Examined& examined);
+// `examined` is the clean result of the first run, and gets the counts. The directory is left as
+// the first run left it. Throws Failed.
+void fail_calls(Context& context, const WorkloadRun& first, Subject& subject, Examined& examined);
 
 }  // namespace cinnabar::crash::directory

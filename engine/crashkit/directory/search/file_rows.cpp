@@ -102,8 +102,9 @@ PageContent page_content(const Timeline& timeline, const CrashPoint& point,
             event = {line.kind, std::move(line.label), {}};
             continue;
         }
-        event = {action == Call::Action::sync || action == Call::Action::failure ? Kind::sync
-                                                                                 : Kind::store,
+        event = {action == Call::Action::sync      ? Kind::sync
+                 : action == Call::Action::failure ? Kind::failure
+                                                   : Kind::store,
                  text_of_call(recording, call),
                  {}};
         for (; index < recording.changes.size() && recording.changes[index].call == call; ++index) {

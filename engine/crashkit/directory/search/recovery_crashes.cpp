@@ -23,7 +23,7 @@ class AfterCrash final : public Subject {
     AfterCrash(const Context& context, Subject& subject, std::string_view printed)
         : context_(context), subject_(subject), printed_(printed) {}
 
-    int work(int) override {
+    int work(std::string_view, int) override {
         return run_recovery(context_, subject_, 0, printed_,
                             ::open("/dev/null", O_WRONLY | O_CLOEXEC));
     }
@@ -56,7 +56,7 @@ Recording record_recovery(Context& context, const Recording& of_workload,
     context.progress = [] { return "recording a recovery"; };
     CallRecorder recorder(recording, context.options);
     const Ending ending =
-        context.tracer.run({.body = [&](int output) { return subject.work(output); },
+        context.tracer.run({.body = [&](int output) { return subject.work("", output); },
                             .watched = recording.root,
                             .filter = Filter(Traced::workload),
                             .time_max = context.options.search.recovery_time_max,
@@ -92,8 +92,9 @@ Examined crash_one(Context& context, const Timeline& timeline, const RepairedIma
     const Recording recording = record_recovery(context, of_workload, image.state, after_crash);
     if (recording.changes.empty()) return {};
     Options options = context.options.search;
-    options.images_per_crash_point_max =
-        std::min(options.images_per_crash_point_max, kImagesInRecoveryMax);
+    if (!context.options.completes_rounds)
+        options.images_per_crash_point_max =
+            std::min(options.images_per_crash_point_max, kImagesInRecoveryMax);
     options.recovery_crashes_max = 0;
     const auto annotate = [&](Violation& violation) {
         violation.recovery_crash_point = std::exchange(violation.crash_point, image.point + 1);
@@ -110,7 +111,8 @@ Examined crash_one(Context& context, const Timeline& timeline, const RepairedIma
                              .scope = {.certain_points = 0,
                                        .time_max = examined.time_max / 2 / kRecoveriesInBudget +
                                                    std::chrono::milliseconds(1),
-                                       .images_min = kSecondImagesMin},
+                                       .images_min = kSecondImagesMin,
+                                       .circumstance = "during recovery"},
                              .may_refuse = examined.refusals > 0,
                              .stage = "during recovery, ",
                              .annotate = annotate});
@@ -141,12 +143,12 @@ void crash_recoveries(Context& context, const Recording& recording, Subject& sub
                           .images = inside.images_distinct + inside.images_repeated,
                           .states_log10 = inside.states_log10});
             report.recovery_images += inside.images_distinct;
-            report.violations = std::move(inside.violations);
             report.stopped = inside.stopped;
-            if (!report.clean() || report.stopped ||
-                report.recoveries_crashed == context.options.search.recovery_crashes_max ||
-                std::chrono::duration_cast<std::chrono::milliseconds>(Clock::now() - first) >
-                    examined.time_max / 2)
+            const bool is_late = !context.options.completes_rounds &&
+                                 std::chrono::duration_cast<std::chrono::milliseconds>(
+                                     Clock::now() - first) > examined.time_max / 2;
+            if (!context.violations.empty() || is_late || report.stopped ||
+                report.recoveries_crashed == context.options.search.recovery_crashes_max)
                 break;
         }
     } catch (const NotModelled& reason) {

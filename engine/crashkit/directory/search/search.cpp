@@ -6,6 +6,7 @@
 
 #include "crashkit/crash/budget.hpp"
 #include "crashkit/directory/failures.hpp"
+#include "crashkit/directory/search/causes.hpp"
 #include "crashkit/directory/search/turns.hpp"
 #include "crashkit/explain/violation.hpp"
 #include "crashkit/sim/explore.hpp"
@@ -31,9 +32,11 @@ bool has_same_blame(const Explanation& one, const Explanation& other) {
 
 }  // namespace
 
-Search::Search(const Timeline& timeline, Recoveries& recoveries, const Subject& subject,
-               const Options& options, const Scope& scope, uint32_t workload)
-    : timeline_(timeline),
+Search::Search(const DirectoryOptions& test, const Timeline& timeline, Recoveries& recoveries,
+               const Subject& subject, const Options& options, const Scope& scope,
+               uint32_t workload)
+    : test_(test),
+      timeline_(timeline),
       recoveries_(recoveries),
       options_(options),
       scope_(scope),
@@ -57,6 +60,7 @@ void Search::run() {
         has_more = false;
         for (const size_t index : order)
             if (has_time() && !has_ended() && deepen(index, pass)) has_more = true;
+        if (test_.completes_rounds) break;
     }
     settle(0);
 }
@@ -182,25 +186,30 @@ void Search::add_failure(const Pending& image, const Verdict& verdict) {
                          "before and after the workload; run it on a copy of the directory, and "
                          "correct it. It says: " +
                              *failure);
-    hung_ += verdict.kind == ViolationKind::hung ? 1 : 0;
+    const uint64_t hung = verdict.kind == ViolationKind::hung ? 1 : 0;
     if (scope_.target != nullptr && !is_same_failure(verdict, scope_.target->violation)) {
         if (other_failure_.empty()) other_failure_ = verdict.what;
+        hung_ += hung;
         return;
     }
-    ++failing_;
     CrashPoint point(timeline_, timeline_.crash_points()[image.point]);
     point.select(image.selection);
-    auto same = std::ranges::find_if(found_, [&](const Explanation& known) {
+    const auto explains = [&](const Explanation& known) {
         return is_same_failure(verdict, known.violation) && known.time <= point.time() &&
                (!known.blamed_change || point.loses(*known.blamed_change));
-    });
+    };
+    for (Explanation& known : accepted_)
+        if (explains(known) && (known.blamed_change || known.time == point.time())) {
+            ++known.violation.images;
+            return;
+        }
+    auto same = std::ranges::find_if(found_, explains);
     if (same == found_.end()) {
-        const Clock::time_point begin = Clock::now();
-        Explanation one = explainer_.explain(image.point, point, verdict,
-                                             image.has_one_loss || scope_.target != nullptr);
-        const Clock::duration spent = Clock::now() - begin;
-        explaining_time_ += spent;
-        charged_until_ += spent;
+        Explanation one = explain(image, point, verdict);
+        if (is_accepted(one.violation)) {
+            one.violation.images = 1;
+            return accepted_.push_back(std::move(one));
+        }
         same = std::ranges::find_if(found_, [&](const Explanation& known) {
             return explain::is_same_cause(known.violation, one.violation) ||
                    has_same_blame(known, one);
@@ -214,10 +223,30 @@ void Search::add_failure(const Pending& image, const Verdict& verdict) {
             *same = std::move(one);
         }
     }
+    ++failing_;
+    hung_ += hung;
     std::set<size_t>& points = failing_points_[static_cast<size_t>(same - found_.begin())];
     points.insert(image.point);
     ++same->violation.images;
     same->violation.crash_points = points.size();
+}
+
+Explanation Search::explain(const Pending& image, CrashPoint& point, const Verdict& verdict) {
+    const Clock::time_point begin = Clock::now();
+    Explanation one = explainer_.explain(image.point, point, verdict,
+                                         image.has_one_loss || scope_.target != nullptr);
+    if (!scope_.circumstance.empty())
+        one.violation.cause.append(kCauseSeparator).append(scope_.circumstance);
+    const Clock::duration spent = Clock::now() - begin;
+    explaining_time_ += spent;
+    charged_until_ += spent;
+    return one;
+}
+
+bool Search::is_accepted(const Violation& violation) const {
+    return std::ranges::any_of(test_.accepted, [&](const std::string& entry) {
+        return is_accepted_by(entry, violation.cause);
+    });
 }
 
 void Search::charge(Clock::duration& account) {
@@ -232,13 +261,14 @@ milliseconds Search::time_max() const {
 }
 
 bool Search::has_time() const {
-    return std::chrono::duration_cast<milliseconds>(optional_time_) < time_max();
+    return test_.completes_rounds ||
+           std::chrono::duration_cast<milliseconds>(optional_time_) < time_max();
 }
 
 // Without a violation, the certain images are never left out. Reductions have time of their own.
 bool Search::has_ended() {
     has_stopped_ = has_stopped_ || has_enough_failures(options_, failing_, hung_);
-    if (has_stopped_ || found_.empty()) return has_stopped_;
+    if (has_stopped_ || found_.empty() || test_.completes_rounds) return has_stopped_;
     const milliseconds most = scope_.time_max.count() > 0 ? scope_.time_max : kLongestByDefault;
     return std::chrono::duration_cast<milliseconds>(
                std::max(certain_time_ + optional_time_, explaining_time_ / 2)) > most;
@@ -279,7 +309,6 @@ Report Search::report() const {
             explored.add({.crash_points = 1,
                           .images = point.tried.size(),
                           .states_log10 = point.states_log10});
-    for (const Explanation& one : found_) report.violations.push_back(one.violation);
     report.crash_points = explored.crash_points;
     report.images_distinct = judged_.size();
     report.images_repeated = repeated_;

@@ -32,6 +32,8 @@ struct Scope {
     const Explanation* target = nullptr;
     // Whether a recovery that fails without a crash, before and after, prevents a verdict.
     bool checks_recovery = false;
+    // The failure or crash that came before. It ends the causes of the violations.
+    std::string circumstance = {};
 };
 
 // An image that passed, and whose recovery changes it.
@@ -43,20 +45,23 @@ struct RepairedImage {
 class Search {
   public:
     // Everything outlives it. `workload` identifies the recording in replay tokens.
-    Search(const Timeline& timeline, Recoveries& recoveries, const Subject& subject,
-           const Options& options, const Scope& scope, uint32_t workload);
+    // `options` take the place of test.search.
+    Search(const DirectoryOptions& test, const Timeline& timeline, Recoveries& recoveries,
+           const Subject& subject, const Options& options, const Scope& scope, uint32_t workload);
 
     // If it throws, what it has found until then remains.
     void run();
 
     const std::vector<Explanation>& found() const { return found_; }
+    // Several of them may have one cause.
+    const std::vector<Explanation>& accepted() const { return accepted_; }
     // The first failure that is not the target.
     const std::string& other_failure() const { return other_failure_; }
     // Recoveries that look alike take turns in it.
     std::vector<RepairedImage> repaired_images() const;
     uint64_t repaired_count() const { return repaired_count_; }
     bool has_completed_rounds() const;
-    Report report() const;
+    Report report() const;  // It has no violations.
     std::string progress() const;
     std::chrono::milliseconds time_max() const;
     // Enough time for a search with a fix to get further than this one needed.
@@ -89,6 +94,8 @@ class Search {
     void visit(size_t index, CrashPoint& point, bool has_one_loss = false);
     void settle(size_t pending_max);
     void add_failure(const Pending& image, const Verdict& verdict);
+    Explanation explain(const Pending& image, CrashPoint& point, const Verdict& verdict);
+    bool is_accepted(const Violation& violation) const;
 
     void charge(Clock::duration& account);
     bool has_time() const;
@@ -96,6 +103,7 @@ class Search {
     bool has_ended();
     std::string text_of_rounds() const;
 
+    const DirectoryOptions& test_;
     const Timeline& timeline_;
     Recoveries& recoveries_;
     const Options& options_;
@@ -110,6 +118,7 @@ class Search {
     std::deque<Pending> pending_;
     std::vector<Explanation> found_;
     std::vector<std::set<size_t>> failing_points_;  // for each of them
+    std::vector<Explanation> accepted_;
     std::string other_failure_;
     std::map<uint64_t, std::vector<RepairedImage>> repaired_;  // by the pattern of the changes
     std::array<uint64_t, kRounds> tried_in_ = {};

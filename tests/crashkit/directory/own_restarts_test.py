@@ -1,0 +1,41 @@
+"""The log and the node are killed or meet a failed sync, restart, and then lose power.
+
+The workloads are those of tests/dax/faults, in today's build and in that of release 0.3.0."""
+import os
+import unittest
+
+from directory_run import FULL, OK, VIOLATION, DirectoryRun
+
+CHECK = """f() { promised=$(awk '/^forced/ { n = $2 + 1 } END { print n + 0 }')
+    said=$(cd "$1" && %s write %s 0) || { echo "$said"; exit 1; }
+    [ "${said#holds }" -ge "$promised" ] || { echo "a forced step is lost"; exit 1; }; }; f"""
+
+
+class OwnRestarts(DirectoryRun):
+    def restart(self, code, program, workload, steps):
+        self.shell(f"cd db; {program} create {workload}")
+        text = self.crash(code, f"cd db; exec {program} write {workload} {steps}",
+                          CHECK % (program, workload), "--fail", "sync,kill", "--restart",
+                          "--fail-runs", "100" if FULL or code != OK else "4", "--seconds", "1",
+                          "--images", "2", "--recovery-crashes", "0", "--violations", "1")
+        print(text)
+        return text
+
+
+class Today(OwnRestarts):
+    def test_the_log(self):
+        self.assertNotIn("died", self.restart(OK, os.environ["DAX_FAULTS"], "recycling", 8))
+
+    def test_a_node(self):
+        self.assertNotIn("died", self.restart(OK, os.environ["DAX_FAULTS"], "state", 3))
+
+
+@unittest.skipUnless(os.path.exists(os.environ["DAX_RELEASED_FAULTS"]), "it was not built")
+class Released(OwnRestarts):
+    def test_it_trusts_the_page_cache(self):
+        text = self.restart(VIOLATION, os.environ["DAX_RELEASED_FAULTS"], "recycling", 8)
+        self.assertRegex(text, r"after the failed msync .* \(call \d+\), in a run with a restart")
+
+
+if __name__ == "__main__":
+    unittest.main()
