@@ -72,10 +72,10 @@ class ItemSource {
 // --- Opening and closing ------------------------------------------------------------------------
 
 tl::unexpected<Error> missing(const std::string& reason) {
-    return fail(Errc::not_found,
-                "the member has no Raft log, because " + reason +
-                    ": check the path and its mount; if the pool is lost, remove this member from "
-                    "its cluster and add it again with a new pool");
+    return fail(Errc::not_found, "the member has no Raft log, because " + reason +
+                                     ": check the path and its mount; if the pool is lost and has "
+                                     "no mirror, remove this member from "
+                                     "its cluster and add it again with a new pool");
 }
 
 Store::Store(Log log, Stream stream, ServiceId service, bool is_read_only)

@@ -145,6 +145,16 @@ TEST_F(RaftOpening, ADetachedMirrorIsACopyHoweverItComesBack) {
     }
 }
 
+TEST_F(RaftOpening, TwoDetachedMirrorsThatArePairedAreACopy) {
+    close();
+    must(set_mirror(path_, folder_ / "one"));
+    must(set_mirror(path_, folder_ / "two"));
+    must(set_mirror(path_, {}));
+    must(write({Change::put(1, "vote", "a")}));
+    must(set_mirror(folder_ / "one", folder_ / "two"));
+    EXPECT_EQ(code_of(RaftLog::open(folder_ / "two", options_)), Errc::copied);
+}
+
 TEST_F(RaftOpening, APoolThatIsProvedNewerThanItsMirrorIsNoCopy) {
     close();
     must(set_mirror(path_, folder_ / "mirror"));

@@ -122,6 +122,10 @@ Result<void> make_partner(const std::filesystem::path& source, const std::filesy
 // Each file keeps its side if it can, because only the pool may have a transaction to roll back.
 Result<void> adopt_partner(const std::filesystem::path& path, const std::filesystem::path& partner,
                            std::chrono::milliseconds lock_timeout) {
+    // Two mirrors were never a pair, and their pool may have gone on without both.
+    if (const Member one = Member::read(path), second = Member::read(partner);
+        one.is_mirror() && second.is_mirror() && check_adoptable(one, second))
+        if (auto marked = mark_possibly_stale(path, lock_timeout); !marked) return marked;
     const auto own_lock = lock(path, lock_timeout);
     if (!own_lock) return fail(own_lock.error());
     if (auto fits = check_adoptable(Member::read(path), Member::read(partner)); !fits) return fits;
