@@ -1,7 +1,7 @@
 // Power fails at every point of a commit of TransactionalFiles. Each mutant skips the syncs of one
 // ordering rule of engine/services/files/staging.hpp, and the search must find it.
-#include "cinnabar/crash_directory.hpp"
 #include "files_fixture.hpp"
+#include "services/crash_budget.hpp"
 
 namespace cinnabar::services_test {
 namespace {
@@ -58,7 +58,7 @@ class FilesCrash : public testing::TestWithParam<const char*> {
     }
     void TearDown() override { fs::remove_all(top_); }
 
-    crash::Report search(std::chrono::seconds time, crash::FailingCalls failing = {}) const {
+    crash::Report search(crash::FailingCalls failing = {}) const {
         const fs::path root = top_ / "files";
         int content = 0;
         for (const char* path : {"gone/saved", "moved/dropped", "moved/stays", "x", "y"})
@@ -79,11 +79,7 @@ class FilesCrash : public testing::TestWithParam<const char*> {
                                .check = crash::equal_to_a_run([](auto commits) -> std::string {
                                    return commits.empty() ? kBefore : kAfter;
                                })};
-        return must(crash::run_directory(
-            top_, test,
-            {.search_time_max = time,
-             .search = {.violations_max = 1, .reduction_images_max = 0, .fixes_max = 0},
-             .failing_calls = failing}));
+        return must(crash::run_directory(top_, test, crash_budget(12, failing)));
     }
 
     fs::path top_;
@@ -100,15 +96,13 @@ INSTANTIATE_TEST_SUITE_P(Services, FilesMutant,
                          name_of_rule);
 
 TEST_P(FilesCrash, LeavesAllChangesOrNone) {
-    const bool is_full = std::getenv("CINNABAR_TEST_FULL") != nullptr;
-    const crash::Report report =
-        search(std::chrono::seconds(is_full ? 60 : 2), {true, true, true, is_full ? 50U : 4U});
+    const crash::Report report = search({true, true, true, is_full_suite() ? 50U : 4U});
     EXPECT_GE(report.failing_runs, 4U);
     EXPECT_TRUE(report.clean() && report.workload_end.empty()) << report.text();
 }
 
 TEST_P(FilesMutant, IsFound) {
-    const crash::Report report = search(std::chrono::seconds(120));
+    const crash::Report report = search();
     EXPECT_TRUE(!report.clean() && report.workload_end.empty()) << report.text();
 }
 

@@ -1,9 +1,9 @@
 // Power fails at every point while a heap splits and joins blocks, and while regions grow. Each
 // mutant omits the sync after one step of the growth in engine/services/memory/regions.hpp.
-#include "cinnabar/crash_directory.hpp"
 #include "files_fixture.hpp"
 #include "heap_fixture.hpp"
 #include "memory_fixture.hpp"
+#include "services/crash_budget.hpp"
 
 namespace cinnabar::services_test {
 namespace {
@@ -55,15 +55,11 @@ class HeapCrash : public testing::TestWithParam<const char*> {
         return code_of(Node::open(folder / "older", {.services = {&memory}})) == Errc::wrong_layout;
     }
 
-    crash::Report search(crash::Test test, const std::string& at_start, bool is_mutant) const {
+    crash::Report search(crash::Test test, const std::string& at_start) const {
         test.check = crash::equal_to_a_run([&](auto operations) -> std::string {
             return operations.empty() ? at_start : operations.back().what;
         });
-        const bool is_full = std::getenv("CINNABAR_TEST_FULL") != nullptr;
-        return must(crash::run_directory(
-            folder_, test,
-            {.search_time_max = std::chrono::seconds(is_mutant ? 120 : (is_full ? 30 : 2)),
-             .search = {.violations_max = 1, .reduction_images_max = 0, .fixes_max = 0}}));
+        return must(crash::run_directory(folder_, test, crash_budget(12)));
     }
 
     // The log has commits that no checkpoint covers. Only the trailers are too new for `older`.
@@ -88,8 +84,7 @@ class HeapCrash : public testing::TestWithParam<const char*> {
             return refuses_older_pool(copy) ? recover_heap(copy, kGrownBytes)
                                             : "an older pool is not refused";
         };
-        return search({.workload = workload, .recover_file = recover}, at_start,
-                      step_without_sync != 0);
+        return search({.workload = workload, .recover_file = recover}, at_start);
     }
 
     std::string folder_ = "/dev/shm/cinnabar-test.XXXXXX";
@@ -119,7 +114,7 @@ TEST_P(HeapCrash, LeavesTheBlocksOfSomeCommitAndLosesNoSpace) {
     const crash::Report report = search(
         {.workload = workload,
          .recover_file = [](const std::string& copy) { return recover_heap(copy, kSmallBytes); }},
-        at_start, false);
+        at_start);
     EXPECT_TRUE(report.clean() && report.workload_end.empty()) << report.text();
 }
 

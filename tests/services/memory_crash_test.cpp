@@ -1,9 +1,9 @@
 // Power fails at every point of commits, an abort and a truncation of RecoverableMemory. Each
 // mutant breaks one ordering rule of engine/services/memory/memory_core.hpp, or of
 // engine/node/local_path.hpp.
-#include "cinnabar/crash_directory.hpp"
 #include "files_fixture.hpp"
 #include "memory_fixture.hpp"
+#include "services/crash_budget.hpp"
 
 namespace {
 bool skips_log_force = false, skips_region_flush = false;
@@ -106,7 +106,7 @@ class MemoryCrash : public testing::TestWithParam<const char*> {
     void SetUp() override { ASSERT_NE(::mkdtemp(folder_.data()), nullptr); }
     void TearDown() override { fs::remove_all(folder_); }
 
-    crash::Report search(std::chrono::seconds time) const {
+    crash::Report search() const {
         const std::string variant = GetParam();
         const bool in_place = variant.starts_with("in_place");
         must(Log::create(folder_ + "/pool", {.pool_bytes = 8 << 20, .segment_bytes = 256 << 10}));
@@ -123,10 +123,7 @@ class MemoryCrash : public testing::TestWithParam<const char*> {
             .check = crash::equal_to_a_run([](auto operations) -> std::string {
                 return operations.empty() ? "...." : operations.back().what;
             })};
-        return must(crash::run_directory(
-            folder_, test,
-            {.search_time_max = time,
-             .search = {.violations_max = 1, .reduction_images_max = 0, .fixes_max = 0}}));
+        return must(crash::run_directory(folder_, test, crash_budget(12)));
     }
 
     std::string folder_ = "/dev/shm/cinnabar-test.XXXXXX";
@@ -145,13 +142,12 @@ INSTANTIATE_TEST_SUITE_P(Services, MemoryMutant,
                          name_of_variant);
 
 TEST_P(MemoryCrash, LeavesTheStateAfterSomeCommit) {
-    const bool is_full = std::getenv("CINNABAR_TEST_FULL") != nullptr;
-    const crash::Report report = search(std::chrono::seconds(is_full ? 45 : 2));
+    const crash::Report report = search();
     EXPECT_TRUE(report.clean() && report.workload_end.empty()) << report.text();
 }
 
 TEST_P(MemoryMutant, IsFound) {
-    const crash::Report report = search(std::chrono::seconds(120));
+    const crash::Report report = search();
     EXPECT_TRUE(!report.clean() && report.workload_end.empty()) << report.text();
 }
 

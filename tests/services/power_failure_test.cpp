@@ -1,7 +1,7 @@
 // Power fails at every point while two stores commit together and write checkpoints.
-#include "cinnabar/crash_directory.hpp"
 #include "fixture.hpp"
 #include "full_suite.hpp"
+#include "services/crash_budget.hpp"
 
 namespace cinnabar::services_test {
 namespace {
@@ -51,8 +51,7 @@ TEST_P(PowerFailure, LeavesEveryAcknowledgedCommitInBothStores) {
         {.workload = workload,
          .recover_file = [](const std::string& copy) { return TwoStores(copy).digest(); },
          .check = crash::equal_to_a_run(model)},
-        {.search_time_max = std::chrono::seconds(2),
-         .failing_calls = {true, true, true, is_full_suite() ? 200U : 4U}}));
+        crash_budget(6, {true, true, true, is_full_suite() ? 200U : 4U})));
     EXPECT_TRUE(report.clean() && report.workload_end.empty()) << report.text();
     EXPECT_GE(report.failing_runs, 4U);
 }
