@@ -115,6 +115,38 @@ TEST_F(RaftOnFiles, TheFirstOpenSurvivesCrashesAndFailingSyncs) {
     EXPECT_GE(report.failing_runs, 2U);
 }
 
+// A member acts on what it finds at its start, so that counts as acknowledged.
+TEST_F(RaftOnFiles, ARestartAfterAKillOrAFailedSyncLosesNothing) {
+    must(RaftLog::open(pool_, {.create = create_}));
+    options_.failing_calls = {
+        .syncs = true, .runs_max = is_full_suite() ? 200U : 12U, .kills = true, .restarts = true};
+    const auto workload = [this](crash::History& history) {
+        RaftLog store = must(RaftLog::open(pool_));
+        const uint64_t found = must(store.group(1)).last_index;
+        history.acknowledge(history.begin(std::to_string(found)));
+        for (uint64_t index = found + 1; index <= found + 4; ++index) {
+            const size_t operation = history.begin(std::to_string(index));
+            must(store.write(std::array{RaftChange::append(1, index, 1, std::string(3000, 'e'))}));
+            history.acknowledge(operation);
+        }
+    };
+    const auto count_entries = [](const fs::path& copy) {
+        const RaftLog store = must(RaftLog::open(copy / "pool"));
+        return std::to_string(
+            must(store.entries(1, 1, must(store.group(1)).last_index + 1)).size());
+    };
+    const auto check = [](std::string_view digest, const crash::History& history) -> std::string {
+        for (const auto& [index, is_acknowledged] : history.operations())
+            if (is_acknowledged && std::stoul(index) > std::stoul(std::string(digest)))
+                return "entry " + index + " is lost";
+        return "";
+    };
+    const crash::Report report = must(crash::run_directory(
+        folder_, {.workload = workload, .recover_file = count_entries, .check = check}, options_));
+    EXPECT_TRUE(report.clean()) << report.text();
+    EXPECT_GE(report.failing_runs, 12U);
+}
+
 // Group 0 is idle. Group 1 fills the pool with compacted entries before the search begins, and then
 // keeps its entries until the pool grows.
 TEST_F(RaftOnFiles, RelocationAndGrowthLoseNothing) {
