@@ -46,7 +46,7 @@ std::string Report::text() const {
     for (const Violation& violation : violations) out += explain::text_of(violation);
     for (const Violation& violation : accepted) out += "accepted: " + violation.cause + "\n";
     for (const std::string& entry : unmatched)
-        out += "accepted, but not found: " + printable(entry) + "\n";
+        out += "accepted, but not found among the images tried: " + printable(entry) + "\n";
     for (const Remark& remark : remarks)
         out += "remark: " + remark.rule + (remark.where.empty() ? "" : ": " + remark.where) +
                (remark.times > 1 ? ", " + count_text(remark.times, "time") : "") + "\n";

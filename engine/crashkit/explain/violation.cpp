@@ -39,6 +39,24 @@ std::string without_line(std::string order) {
     return order;
 }
 
+// Without words that hold a digit: numbers, and what is written in hex.
+std::string without_data(const std::string& text) {
+    std::string out, word;
+    bool is_data = false;
+    for (const char letter : text + ' ') {
+        const auto code = static_cast<unsigned char>(letter);
+        if (std::isalnum(code) != 0) {
+            word += letter;
+            is_data = is_data || std::isdigit(code) != 0;
+            continue;
+        }
+        out += (is_data ? "" : word) + letter;
+        word.clear();
+        is_data = false;
+    }
+    return out;
+}
+
 // Without the numbers behind one of these words.
 std::string without_numbers(const std::string& text, const std::vector<std::string>& words) {
     std::string out;
@@ -58,25 +76,6 @@ bool names_two_calls(const std::string& order) {
 }
 
 }  // namespace
-
-// Without words that hold a digit: numbers, and what is written in hex.
-std::string without_data(const std::string& text, const char* mark) {
-    std::string out, word;
-    bool is_data = false;
-    for (const char letter : text + ' ') {
-        const auto code = static_cast<unsigned char>(letter);
-        if (std::isalnum(code) != 0) {
-            word += letter;
-            is_data = is_data || std::isdigit(code) != 0;
-            continue;
-        }
-        out += (is_data ? mark : word) + letter;
-        word.clear();
-        is_data = false;
-    }
-    out.pop_back();
-    return out;
-}
 
 // Without what stands in quotes, which are data. An apostrophe inside of a word is none; one behind
 // the letter by which a language marks bytes is (b'...').

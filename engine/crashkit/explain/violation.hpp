@@ -20,9 +20,7 @@ void note_file(const Result<void>& written, const std::string& path,
 // Something else that a file does not have, and why.
 void note(const std::string& not_written, crash::Violation& violation);
 
-// These put `mark` in the place of each word with a digit, and of each quoted text with its closing
-// quote.
-std::string without_data(const std::string& text, const char* mark = "");
+// Puts `mark` in the place of each quoted text and its closing quote.
 std::string without_quoted(const std::string& text, const char* mark = "");
 
 // Whether what is wrong with two images is said in the same words, but for numbers, words that hold

@@ -61,6 +61,22 @@ class Continuous(DirectoryRun):
     def test_a_cause_has_no_temporary_name(self):
         self.job(VIOLATION, "t=$(mktemp -p db); echo 1 > $t; mv $t db/a; sync db; echo a 1")
         self.assertRegex(self.causes()[0], "lost: write to 'a' before its rename$")
+        self.job(VIOLATION, "t=$(mktemp -d -p db); echo 1 > $t/f2; sync $t; mv $t db/d; sync db; "
+                 "echo d/f2 1")
+        self.assertRegex(self.causes()[0], "lost: write to 'd/fN' before its rename$")
+        self.job(VIOLATION, "t=$(mktemp -p db); echo 1 > $t; sync $t && mv $t db/a; sync db; "
+                 "echo a 1", "--fail", "sync", "--keep-going")
+        self.assertEqual([cause.split(" | ")[2] for cause in self.causes()],
+                         ["after the failed fsync of 'a' before its rename"])
+
+    def test_a_failure_that_needs_an_accepted_loss_too_is_new(self):
+        check = """f() { [ -z "$(cat)" ] || grep -aq 1 "$1/a" && exit 0
+            grep -aq 1 "$1/b" && echo stale || echo gone; exit 1; }; f"""
+        self.write("known", "stale | lost: write to 'a'")
+        for code, sync in ((OK, "sync db/b"), (VIOLATION, ":")):
+            self.shell(": > db/a; : > db/b")
+            self.crash(code, f"echo 1 >> db/a; echo 1 >> db/b; {sync}; echo ok", check,
+                       "--complete", "--accept", "known")
 
     def test_a_wrong_file_of_accepted_violations(self):
         self.assertIn("known", self.job(IO, "true", "--accept", "known"))

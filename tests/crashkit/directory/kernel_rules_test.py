@@ -81,10 +81,14 @@ if fails(os.fsync, log):
         self.assertEqual(self.notes(), {"[True, False, False, False] [True, False]"})
 
     def test_another_process_gets_the_error(self):
-        self.run_script(OK, """
+        for keep in ("", "copy = os.dup(log); os.close(log); log = copy",
+                     "r, w = os.pipe(); os.fork() and os._exit(0); os.close(w); os.read(r, 1)"):
+            self.run_script(OK, f"""
 os.write(log, b"ore\\n")
 if os.fork() == 0: os._exit(fails(os.fsync, opened()))
-os.wait(); os.fsync(log); acknowledge()""", "--fail", "sync")
+os.wait()
+{keep}
+os.fsync(log); acknowledge()""", "--fail", "sync")
 
     def test_only_a_store_writes_a_page_again(self):
         self.run_script(VIOLATION, RETRY % ("", "mmap.mmap(log, 4, prot=mmap.PROT_READ)[:]"),

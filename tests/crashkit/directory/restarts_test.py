@@ -35,6 +35,10 @@ class Restarts(DirectoryRun):
                       self.restart(VIOLATION, "sync", "--fail", "sync", "--restart"))
         self.restart(OK, "sync evict", "--fail", "sync,kill", "--restart")
 
+    def test_an_unfinished_line_joins_no_other(self):
+        self.shell("echo ore > db/log")
+        self.crash(OK, "printf ore; mkdir -p db/d; sync db; echo", CHECK_LINES, "--fail", "kill")
+
     def test_a_workload_that_cannot_run_twice_gives_no_verdict(self):
         text = self.crash(USAGE, "mkdir db/once; sync db", "ls", "--fail", "kill")
         self.assertRegex(text, "can run twice.*exited with code 1: 'mkdir")

@@ -113,6 +113,7 @@ class Search(DirectoryRun):
                    'f() { cmp -s "$1/a" "$1/b"; }; f')
         for one in self.report()["violations"]:
             self.assertIn("the violation remains", one["fix"])
+            self.assertRegex(one["order"], "^no order helps")
 
     def test_two_syncs_are_tried_together(self):
         self.crash(VIOLATION, "cd db; printf new > note; echo note",

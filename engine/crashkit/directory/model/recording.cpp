@@ -84,7 +84,8 @@ std::vector<uint32_t> order_with(const Recording& recording, const std::vector<u
         }
         const uint64_t date = dates.at(prints.size());
         prints.push_back({call, date, is_in_line ? prints.back().date_of_line : date});
-        is_in_line = recording.output[recording.calls[call].printed - 1] != '\n';
+        const uint64_t printed = recording.calls[call].printed;
+        is_in_line = printed > 0 && recording.output[printed - 1] != '\n';
     }
     std::ranges::stable_sort(prints, {}, &Print::date_of_line);
     auto other = others.begin();

@@ -5,11 +5,36 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "crashkit/directory/record/snapshot.hpp"
 
 namespace cinnabar::crash::directory {
+
+// Descriptors from dup and fork share a description. Without kcmp each counts as its own.
+bool WriteBackErrors::is_shared(const Holder& holder, pid_t process, int descriptor) {
+    return (holder.process == process && holder.descriptor == descriptor) ||
+           ::syscall(SYS_kcmp, holder.process, process, KCMP_FILE, long{holder.descriptor},
+                     long{descriptor}) == 0;
+}
+
+// A copy keeps the error when the original descriptor is closed.
+void WriteBackErrors::add_copies_in(pid_t process) {
+    if (unreported_.empty()) return;
+    for (const OpenDescriptor& open : descriptors_of(process)) {
+        const auto original = std::ranges::find_if(unreported_, [&](const Holder& holder) {
+            return is_shared(holder, process, open.number);
+        });
+        if (original != unreported_.end())
+            unreported_.insert({process, open.number, original->node});
+    }
+}
+
+void WriteBackErrors::process_started(pid_t process) {
+    threads_.insert(process);
+    add_copies_in(process);
+}
 
 void WriteBackErrors::observe(const FileCall& call) {
     threads_.insert(call.thread);
@@ -17,13 +42,14 @@ void WriteBackErrors::observe(const FileCall& call) {
         (mapped_through_.empty() && unreported_.empty()))
         return;
     const pid_t process = ancestry_of(call.thread).process;
+    add_copies_in(process);
     const size_t had_error = std::erase_if(unreported_, [&](const Holder& holder) {
         return holder.process == process && holder.descriptor == call.descriptor;
     });
     for (auto& [mapping, descriptor] : mapped_through_) {
         if (mapping.first != process || descriptor != call.descriptor) continue;
         descriptor = kClosed;
-        if (had_error != 0) unreported_.push_back({process, kClosed, mapping.second});
+        if (had_error != 0) unreported_.insert({process, kClosed, mapping.second});
     }
 }
 
@@ -43,14 +69,13 @@ void WriteBackErrors::raise(const FileCall& sync, NodeId node, const struct stat
     for (const pid_t process : processes)
         for (const OpenDescriptor& open : descriptors_of(process))
             if (inode_of(open.status) == inode_of(file))
-                unreported_.push_back({process, open.number, node});
+                unreported_.insert({process, open.number, node});
     for (const auto& [mapping, descriptor] : mapped_through_)
         if (mapping.second == node && descriptor == kClosed)
-            unreported_.push_back({mapping.first, kClosed, node});
+            unreported_.insert({mapping.first, kClosed, node});
     take(sync, node);
 }
 
-// Descriptors from dup and fork share a description. Without kcmp each counts as its own.
 bool WriteBackErrors::take(const FileCall& sync, NodeId node) {
     if (unreported_.empty()) return false;
     const pid_t process = ancestry_of(sync.thread).process;
@@ -59,10 +84,7 @@ bool WriteBackErrors::take(const FileCall& sync, NodeId node) {
                                ? mapping->second
                                : sync.descriptor;
     const auto is_same = [&](const Holder& holder) {
-        if (holder.node != node) return false;
-        return (holder.process == process && holder.descriptor == descriptor) ||
-               ::syscall(SYS_kcmp, holder.process, process, KCMP_FILE, long{holder.descriptor},
-                         long{descriptor}) == 0;
+        return holder.node == node && is_shared(holder, process, descriptor);
     };
     return std::erase_if(unreported_, is_same) > 0;
 }

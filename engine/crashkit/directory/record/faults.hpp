@@ -5,6 +5,7 @@
 #include <map>
 #include <set>
 #include <string>
+#include <tuple>
 #include <vector>
 
 #include "crashkit/directory/model/recording.hpp"
@@ -36,6 +37,7 @@ class WriteBackErrors {
     // Any traced call is about to begin.
     void observe(const FileCall& call);
     void note_mapping(const FileCall& map, NodeId node);
+    void process_started(pid_t process);
     void thread_ended(pid_t thread);
 
     // The write-back of this file has failed in `sync`, which reports that itself.
@@ -50,11 +52,19 @@ class WriteBackErrors {
         pid_t process = 0;
         int descriptor = kClosed;
         NodeId node = 0;
+
+        bool operator<(const Holder& other) const {
+            return std::tie(process, descriptor, node) <
+                   std::tie(other.process, other.descriptor, other.node);
+        }
     };
+
+    static bool is_shared(const Holder& holder, pid_t process, int descriptor);
+    void add_copies_in(pid_t process);
 
     std::set<pid_t> threads_;
     std::map<std::pair<pid_t, NodeId>, int> mapped_through_;
-    std::vector<Holder> unreported_;
+    std::set<Holder> unreported_;
 };
 
 class FaultPlan {

@@ -631,7 +631,11 @@ void CallRecorder::output(std::string_view bytes) {
     }
 }
 
+// An unfinished line has promised nothing, and must not join the first line of the next run.
 void CallRecorder::note_restart() {
+    recording_.output.erase(recording_.output.rfind('\n') + 1);
+    for (Call& call : recording_.calls)
+        call.printed = std::min<uint64_t>(call.printed, recording_.output.size());
     find_stores();
     faults_.free_space();
     add_call(Action::failure, 0, "", "", "restart");

@@ -36,6 +36,7 @@ class CallRecorder final : public Observer {
     bool before_output(const FileCall& call) override;
     void after_output() override { output_date_.reset(); }
     void before_signal(int signal) override;
+    void process_started(pid_t process) override { faults_.errors().process_started(process); }
     void thread_ended(pid_t thread) override;
     // The workload has ended, and is about to run again.
     void note_restart();

@@ -207,6 +207,9 @@ class Session {
             if (static_cast<pid_t>(former) != thread) threads_.erase(static_cast<pid_t>(former));
             abandon(thread);
         }
+        if (unsigned long child = 0; (event == PTRACE_EVENT_FORK || event == PTRACE_EVENT_VFORK) &&
+                                     ::ptrace(PTRACE_GETEVENTMSG, thread, nullptr, &child) == 0)
+            observer_.process_started(static_cast<pid_t>(child));
         if (event == 0) observer_.before_signal(signal);
         resume(thread, PTRACE_CONT, event == 0 ? signal : 0);
     }

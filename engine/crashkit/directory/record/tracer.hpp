@@ -53,6 +53,7 @@ class Observer {
     virtual bool before_output(const FileCall&) { return false; }
     virtual void after_output() {}
     virtual void before_signal(int) {}
+    virtual void process_started(pid_t) {}
     virtual void thread_ended(pid_t) {}
 };
 

@@ -10,14 +10,16 @@
 namespace cinnabar::crash::directory {
 
 inline constexpr std::string_view kCauseSeparator = " | ";
+inline constexpr const char* kNoLostCall = "no single call";
 
-// The text on one line, without what it quotes, and with N for each word that has a digit.
+// The text on one line, without what it quotes, and with N for each number.
 std::string message_in_cause(const std::string& what);
-// "write to 'N.log'". A temporary file is named after the file that it replaces.
-std::string call_in_cause(const Recording& recording, size_t call);
+// "write to 'N.log'". A temporary file is named after what it becomes in `whole`, which is the
+// recording of the same program without a failure.
+std::string call_in_cause(const Recording& recording, size_t call, const Recording& whole);
 
-// In the entry, * stands for any text. An entry without the earlier failure or crash also matches a
-// cause with one.
+// In the entry, * stands for any text. An entry that names a lost call, but no earlier failure or
+// crash, also matches a cause with one.
 bool is_accepted_by(const std::string& entry, const std::string& cause);
 
 }  // namespace cinnabar::crash::directory

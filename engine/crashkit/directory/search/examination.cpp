@@ -113,6 +113,7 @@ Examined examine(Context& context, const Examination& examination) {
         if (!count_if_known(context.violations, one.violation)) found.push_back(one);
     if (is_complete) try_fixes(context, examination, search.time_for_a_fix(), recoveries, found);
     report.recoveries = recoveries.count();
+    reconcile_orders(recording, found);
     add_violations(context, examination, found);
     for (const Explanation& one : search.accepted()) {
         if (count_if_known(context.accepted, one.violation)) continue;

@@ -6,7 +6,6 @@
 #include "crashkit/crash/budget.hpp"
 #include "crashkit/directory/model/call_text.hpp"
 #include "crashkit/directory/paths.hpp"
-#include "crashkit/directory/search/causes.hpp"
 #include "crashkit/explain/earlier.hpp"
 #include "crashkit/explain/reduce.hpp"
 #include "crashkit/explain/violation.hpp"
@@ -45,6 +44,21 @@ bool is_same_failure(const Verdict& verdict, const Violation& violation) {
            explain::differ_in_data_alone(verdict.what, violation.what);
 }
 
+void reconcile_orders(const Recording& recording, std::vector<Explanation>& all) {
+    for (Explanation& one : all) {
+        if (!one.has_fix || !one.surviving_call) continue;
+        const auto is_opposite = [&](const Explanation& other) {
+            return other.blamed_call == one.surviving_call &&
+                   other.surviving_call == one.blamed_call;
+        };
+        if (std::ranges::any_of(all, is_opposite))
+            one.violation.order =
+                "no order helps: " + text_of_call(recording, one.blamed_call.value()) +
+                " must survive together with " + text_of_call(recording, *one.surviving_call) +
+                "; publish both with one rename, or log them first";
+    }
+}
+
 Explanation Explainer::explain(size_t index, CrashPoint& point, Verdict verdict,
                                bool keeps_failure) {
     hung_ = 0;
@@ -72,8 +86,9 @@ Explanation Explainer::explain(size_t index, CrashPoint& point, Verdict verdict,
             relative_to(above, replaced))
             replaced = above;
     }
-    violation.cause = message_in_cause(violation.what) + std::string(kCauseSeparator) +
-                      "lost: " + (lost ? call_in_cause(recording, lost->call) : "no single call");
+    if (!lost && survivor && recording.changes[survivor->sequence].kind == Change::Kind::naming &&
+        recording.naming(recording.changes[survivor->sequence]).names.front().second == 0)
+        violation.order += "; if that name must always exist, rename its successor over it instead";
     violation.source = source_of(finding);
     Explanation explanation{std::move(violation), point.state(), point.time()};
     const std::vector<bool> survives = point.survivors();
@@ -83,6 +98,7 @@ Explanation Explainer::explain(size_t index, CrashPoint& point, Verdict verdict,
         explanation.blamed_change = finding.lost_store->sequence;
         explanation.blamed_call = finding.lost_store->call;
     }
+    if (survivor) explanation.surviving_call = survivor->call;
     explanation.has_fix = finding.fix.has_value();
     explanation.replaced = std::move(replaced);
     if (!options_.page_folder.empty())

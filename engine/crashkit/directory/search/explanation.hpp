@@ -19,6 +19,7 @@ struct Explanation {
     std::vector<uint32_t> lost_changes = {};  // All that the state lacks, in order.
     std::optional<size_t> blamed_change = {};
     std::optional<uint64_t> blamed_call = {};
+    std::optional<uint64_t> surviving_call = {};
     bool has_fix = false;       // A sync of that change may help.
     std::string replaced = {};  // Otherwise it may help to replace this path by a rename.
     std::optional<PageContent> page = {};
@@ -26,6 +27,9 @@ struct Explanation {
 
 // Whether two verdicts differ only in numbers and quoted data.
 bool is_same_failure(const Verdict& verdict, const Violation& violation);
+
+// Rewrites the orders of two violations that ask for opposite ones.
+void reconcile_orders(const Recording& recording, std::vector<Explanation>& all);
 
 class Explainer {
   public:

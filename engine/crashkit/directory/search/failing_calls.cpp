@@ -121,7 +121,8 @@ class FailingRuns {
         const Recording& recording = run.recording;
         std::string wrong = text_of_ending(run.restart.value(), patience());
         if (!wrong.empty() && !run.last_words.empty()) wrong += ": " + run.last_words;
-        if (wrong.empty())
+        // An accepted violation may show here too. The searches then tell it from others.
+        if (wrong.empty() && context_.accepted.empty())
             wrong = Recoveries(context_, recording, subject_, 1)
                         .judge(final_state_of(recording), recording.output)
                         .what;
@@ -174,7 +175,9 @@ class FailingRuns {
                       .certain_points = kPointsAfterAFailure,
                       .time_max = time,
                       .images_min = kSecondImagesMin,
-                      .circumstance = "after the " + call_in_cause(run.recording, failure)},
+                      .circumstance =
+                          "after the " + call_in_cause(run.recording, failure, first_.recording),
+                      .without_failure = &first_.recording},
             .jobs = options.jobs,
             .stage = "failing call " + std::to_string(report.failing_runs) + ", ",
             .annotate = [&](Violation& violation) {

@@ -233,10 +233,22 @@ void Search::add_failure(const Pending& image, const Verdict& verdict) {
 
 Explanation Search::explain(const Pending& image, CrashPoint& point, const Verdict& verdict) {
     const Clock::time_point begin = Clock::now();
-    Explanation one = explainer_.explain(image.point, point, verdict,
-                                         image.has_one_loss || scope_.target != nullptr);
-    if (!scope_.circumstance.empty())
-        one.violation.cause.append(kCauseSeparator).append(scope_.circumstance);
+    const Recording& recording = timeline_.recording();
+    const Recording& whole =
+        scope_.without_failure != nullptr ? *scope_.without_failure : recording;
+    const auto reduced = [&](bool keeps_failure) {
+        point.select(image.selection);
+        Explanation result = explainer_.explain(image.point, point, verdict, keeps_failure);
+        std::string& cause = result.violation.cause;
+        cause = message_in_cause(result.violation.what).append(kCauseSeparator) + "lost: " +
+                (result.blamed_call ? call_in_cause(recording, *result.blamed_call, whole)
+                                    : kNoLostCall);
+        if (!scope_.circumstance.empty()) cause.append(kCauseSeparator).append(scope_.circumstance);
+        return result;
+    };
+    Explanation one = reduced(image.has_one_loss || scope_.target != nullptr);
+    // A simpler failure that is accepted must not take the place of another one.
+    if (is_accepted(one.violation) && !is_same_failure(verdict, one.violation)) one = reduced(true);
     const Clock::duration spent = Clock::now() - begin;
     explaining_time_ += spent;
     charged_until_ += spent;

@@ -34,6 +34,7 @@ struct Scope {
     bool checks_recovery = false;
     // The failure or crash that came before. It ends the causes of the violations.
     std::string circumstance = {};
+    const Recording* without_failure = nullptr;  // as for call_in_cause
 };
 
 // An image that passed, and whose recovery changes it.
