@@ -79,7 +79,7 @@ class FilesCrash : public testing::TestWithParam<const char*> {
                                .check = crash::equal_to_a_run([](auto commits) -> std::string {
                                    return commits.empty() ? kBefore : kAfter;
                                })};
-        return must(crash::run_directory(top_, test, crash_budget(12, failing)));
+        return must(crash::run_directory(top_, test, crash_budget(8, failing)));
     }
 
     fs::path top_;

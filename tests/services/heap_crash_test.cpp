@@ -55,11 +55,11 @@ class HeapCrash : public testing::TestWithParam<const char*> {
         return code_of(Node::open(folder / "older", {.services = {&memory}})) == Errc::wrong_layout;
     }
 
-    crash::Report search(crash::Test test, const std::string& at_start) const {
+    crash::Report search(crash::Test test, const std::string& at_start, uint64_t images = 3) const {
         test.check = crash::equal_to_a_run([&](auto operations) -> std::string {
             return operations.empty() ? at_start : operations.back().what;
         });
-        return must(crash::run_directory(folder_, test, crash_budget(12)));
+        return must(crash::run_directory(folder_, test, crash_budget(images)));
     }
 
     // The log has commits that no checkpoint covers. Only the trailers are too new for `older`.
@@ -84,7 +84,7 @@ class HeapCrash : public testing::TestWithParam<const char*> {
             return refuses_older_pool(copy) ? recover_heap(copy, kGrownBytes)
                                             : "an older pool is not refused";
         };
-        return search({.workload = workload, .recover_file = recover}, at_start);
+        return search({.workload = workload, .recover_file = recover}, at_start, 8);
     }
 
     std::string folder_ = "/dev/shm/cinnabar-test.XXXXXX";

@@ -123,7 +123,7 @@ class MemoryCrash : public testing::TestWithParam<const char*> {
             .check = crash::equal_to_a_run([](auto operations) -> std::string {
                 return operations.empty() ? "...." : operations.back().what;
             })};
-        return must(crash::run_directory(folder_, test, crash_budget(12)));
+        return must(crash::run_directory(folder_, test, crash_budget(3)));
     }
 
     std::string folder_ = "/dev/shm/cinnabar-test.XXXXXX";

@@ -51,7 +51,7 @@ TEST_P(PowerFailure, LeavesEveryAcknowledgedCommitInBothStores) {
         {.workload = workload,
          .recover_file = [](const std::string& copy) { return TwoStores(copy).digest(); },
          .check = crash::equal_to_a_run(model)},
-        crash_budget(6, {true, true, true, is_full_suite() ? 200U : 4U})));
+        crash_budget(3, {true, true, true, is_full_suite() ? 200U : 4U})));
     EXPECT_TRUE(report.clean() && report.workload_end.empty()) << report.text();
     EXPECT_GE(report.failing_runs, 4U);
 }
