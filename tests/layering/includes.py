@@ -49,6 +49,8 @@ def check_room(engine, room, below, external):
             problem = None
             if folder.startswith(("services/", "ipc/", "pool/", "log/")):  # With sub-folders.
                 folder = folder.partition("/")[0]
+            if folder.startswith("crashkit/directory/"):
+                folder = "crashkit/directory"
             if quoted and (not folder or folder not in (room, *below, "cinnabar")):
                 problem = f'"{name}" is not of this room, a room below, or public'
             if WITH_GRPC.match(name) and not WITH_GRPC.match(str(path.relative_to(engine))):

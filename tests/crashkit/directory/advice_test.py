@@ -18,7 +18,8 @@ class Advice(DirectoryRun):
         self.expect_the_remedy("cat new > db/state; sync db/state db",
                                WHOLE % '[ ! -e "$1/state" ]')
         for workload in ("cat new > db/state", "cat new 1<> db/state",
-                         "rm db/state; cp new db/state", "mv db/state db/state.bak; cp new db/state"):
+                         "rm db/state; cp new db/state",
+                         "mv db/state db/state.bak; cp new db/state"):
             with self.subTest(workload):
                 self.shell("cp old db/state")
                 self.expect_the_remedy(workload + "; sync db/state db", WHOLE % "false")

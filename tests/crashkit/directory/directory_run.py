@@ -37,8 +37,11 @@ def manual_example(name):
 
 
 class DirectoryRun(unittest.TestCase):
+    parent_folder = None
+
     def setUp(self):
-        temporary = tempfile.TemporaryDirectory(prefix="cinnabar-crash-dir.")
+        temporary = tempfile.TemporaryDirectory(prefix="cinnabar-crash-dir.",
+                                                dir=self.parent_folder)
         self.addCleanup(temporary.cleanup)
         self.top = Path(temporary.name).resolve()
         self.db, self.images = self.top / "db", self.top / "images"

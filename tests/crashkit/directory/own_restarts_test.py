@@ -12,6 +12,8 @@ CHECK = """f() { promised=$(awk '/^forced/ { n = $2 + 1 } END { print n + 0 }')
 
 
 class OwnRestarts(DirectoryRun):
+    parent_folder = "/var/tmp"  # On tmpfs the log knows that no sync can fail.
+
     def restart(self, code, program, workload, steps):
         self.shell(f"cd db; {program} create {workload}")
         text = self.crash(code, f"cd db; exec {program} write {workload} {steps}",

@@ -117,11 +117,16 @@ TEST_F(RaftOnFiles, TheFirstOpenSurvivesCrashesAndFailingSyncs) {
 
 // A member acts on what it finds at its start, so that counts as acknowledged.
 TEST_F(RaftOnFiles, ARestartAfterAKillOrAFailedSyncLosesNothing) {
-    must(RaftLog::open(pool_, {.create = create_}));
+    // On tmpfs the log knows that no sync can fail.
+    std::string disk = "/var/tmp/cinnabar-test.XXXXXX";
+    ASSERT_NE(::mkdtemp(disk.data()), nullptr);
+    const fs::path pool = disk + "/pool";
+    must(RaftLog::open(pool, {.create = create_}));
+    options_.search_time_max = std::chrono::milliseconds(1);  // Only the certain images are tried.
     options_.failing_calls = {
         .syncs = true, .runs_max = is_full_suite() ? 200U : 12U, .kills = true, .restarts = true};
-    const auto workload = [this](crash::History& history) {
-        RaftLog store = must(RaftLog::open(pool_));
+    const auto workload = [&](crash::History& history) {
+        RaftLog store = must(RaftLog::open(pool));
         const uint64_t found = must(store.group(1)).last_index;
         history.acknowledge(history.begin(std::to_string(found)));
         for (uint64_t index = found + 1; index <= found + 4; ++index) {
@@ -142,8 +147,9 @@ TEST_F(RaftOnFiles, ARestartAfterAKillOrAFailedSyncLosesNothing) {
         return "";
     };
     const crash::Report report = must(crash::run_directory(
-        folder_, {.workload = workload, .recover_file = count_entries, .check = check}, options_));
-    EXPECT_TRUE(report.clean()) << report.text();
+        disk, {.workload = workload, .recover_file = count_entries, .check = check}, options_));
+    fs::remove_all(disk);
+    EXPECT_TRUE(report.clean() && report.text().find("died") == std::string::npos) << report.text();
     EXPECT_GE(report.failing_runs, 12U);
 }
 

@@ -76,8 +76,8 @@ void LiveFiles::record_pages_again(NodeId node, size_t first_change, SectorRange
 void LiveFiles::watch_stores(NodeId node, int file) {
     LiveFile& state = live(node);
     const SectorRange all{0, recording_.store.count_for(state.size)};
-    state.sees_all_stores =
-        has_dirty_page(recording_.store, file, all).value_or(false) && ::fdatasync(file) == 0;
+    state.sees_all_stores = has_dirty_page(recording_.store, file, all).value_or(false) &&
+                            os::File(file, {}).sync().has_value();
 }
 
 void LiveFiles::record_stores(NodeId node, int file) {
