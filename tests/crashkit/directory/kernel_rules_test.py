@@ -104,6 +104,9 @@ os.fsync(log); acknowledge()""", "--fail", "sync")
         fill = "os.pwrite(log, bytes(8192), 0); os.sync()"
         self.run_script(VIOLATION, RETRY % (allocate, again), *FIRST_FAILURE)
         self.run_script(OK, RETRY % (allocate, f"{evict}; {again}"), "--fail", "sync")
+        mapped = "view = mmap.mmap(log, 4, prot=mmap.PROT_READ); view[0]"
+        self.run_script(VIOLATION, RETRY % (allocate, f"{mapped}; {evict}; {again}"),
+                        *FIRST_FAILURE)
         self.run_script(OK, RETRY % (f"{allocate}; {fill}", again), "--fail", "sync")
 
     def test_the_data_of_a_failed_sync_can_vanish(self):

@@ -125,6 +125,14 @@ void observe_an_eviction(Scene scene) {
     report_rule("failed_data_can_vanish", first_letter(scene.file) == 'o');
 }
 
+void observe_a_mapped_page(Scene scene) {
+    scene.fail_a_sync();
+    const volatile char* const page = scene.map(scene.file, PROT_READ);
+    const char before = page[0];
+    ::posix_fadvise(scene.file, 0, 0, POSIX_FADV_DONTNEED);
+    report_rule("mapped_page_stays", before == 'n' && page[0] == 'n');
+}
+
 bool survives_a_retry(Scene scene, bool stores) {
     scene.fail_a_sync();
     volatile char* const page = scene.map(scene.file, PROT_READ | PROT_WRITE);
@@ -154,6 +162,7 @@ void observe_rules(Disk& disk) {
     observe_a_synchronous_write(Scene(disk));
     observe_descriptors(Scene(disk));
     observe_an_eviction(Scene(disk));
+    observe_a_mapped_page(Scene(disk));
     report_rule("load_does_not_save_a_page", !survives_a_retry(Scene(disk), false));
     report_rule("store_saves_a_page", survives_a_retry(Scene(disk), true));
     report_rule("store_saves_a_preallocated_page", survives_a_retry(Scene(disk, false), true));

@@ -88,6 +88,14 @@ FailedPages::BySector FailedPages::take(SectorRange range, bool stay_cached) {
     return taken;
 }
 
+std::vector<SectorRange> FailedPages::pages_in(const SectorStore& store, SectorRange range) const {
+    std::vector<SectorRange> pages;
+    for (auto at = sectors_.lower_bound(range.first); at != sectors_.end() && at->first < range.end;
+         at = sectors_.lower_bound(pages.back().end))
+        pages.push_back(pages_of(store, {at->first, at->first + 1}));
+    return pages;
+}
+
 bool FailedPages::is_stuck(uint64_t sector) const {
     const auto found = sectors_.find(sector);
     return found != sectors_.end() && found->second.is_stuck;

@@ -36,6 +36,7 @@ class FailedPages {
     // pages stay in the cache.
     BySector take(SectorRange range, bool stay_cached);
     const BySector& sectors() const { return sectors_; }
+    std::vector<SectorRange> pages_in(const SectorStore& store, SectorRange range) const;
     bool is_stuck(uint64_t sector) const;
 
   private:

@@ -63,10 +63,14 @@ void WriteBackErrors::thread_ended(pid_t thread) {
     std::erase_if(unreported_, [&](const Holder& holder) { return holder.process == thread; });
 }
 
+std::set<pid_t> WriteBackErrors::processes() const {
+    std::set<pid_t> all;
+    for (const pid_t thread : threads_) all.insert(ancestry_of(thread).process);
+    return all;
+}
+
 void WriteBackErrors::raise(const FileCall& sync, NodeId node, const struct stat& file) {
-    std::set<pid_t> processes;
-    for (const pid_t thread : threads_) processes.insert(ancestry_of(thread).process);
-    for (const pid_t process : processes)
+    for (const pid_t process : processes())
         for (const OpenDescriptor& open : descriptors_of(process))
             if (inode_of(open.status) == inode_of(file))
                 unreported_.insert({process, open.number, node});

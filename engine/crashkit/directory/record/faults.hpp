@@ -39,6 +39,7 @@ class WriteBackErrors {
     void note_mapping(const FileCall& map, NodeId node);
     void process_started(pid_t process);
     void thread_ended(pid_t thread);
+    std::set<pid_t> processes() const;
 
     // The write-back of this file has failed in `sync`, which reports that itself.
     void raise(const FileCall& sync, NodeId node, const struct stat& file);

@@ -85,13 +85,10 @@ void LiveFiles::record_stores(NodeId node, int file) {
     const size_t before = recording_.changes.size();
     record_sectors(node, file, state.size, {});
     record_pages_again(node, before, {0, 0});
-    const FailedPages::BySector& failed = state.failed.sectors();
-    for (auto at = failed.begin(); at != failed.end() && state.sees_all_stores;) {
-        const SectorRange page = pages_of(recording_.store, {at->first, at->first + 1});
+    if (!state.sees_all_stores) return;
+    for (const SectorRange page : state.failed.pages_in(recording_.store, {}))
         if (has_dirty_page(recording_.store, file, page).value_or(false))
             record_pages_again(node, recording_.changes.size(), page);
-        at = failed.lower_bound(page.end);
-    }
 }
 
 void LiveFiles::evict(NodeId node, const std::string& handle, SectorRange range) {

@@ -451,10 +451,11 @@ void CallRecorder::add_failed_sync(const FileCall& call, const InFlight& flight,
     if (!file.valid()) return;  // The thread has died.
     faults_.errors().raise(call, node, status_of(file.get()));
     files_.watch_stores(node, file.get());
-    if (faults_.injection().evicts) evict(node, handle, {});
+    if (faults_.injection().evicts) evict(node, handle, {SectorRange()});
 }
 
-// A direct read shows the device, so the failed pages are evicted before it.
+// A direct read shows the device, so the failed pages are evicted before it. The advice to drop
+// pages leaves those that a process has mapped.
 void CallRecorder::evict_for(const FileCall& call) {
     const auto known = inodes_.find(inode_of(call.status.value()));
     if (known == inodes_.end() || links_.at(known->second) <= 0 ||
@@ -464,15 +465,28 @@ void CallRecorder::evict_for(const FileCall& call) {
         const int flags =
             ::fcntl(copy_of(ancestry_of(call.thread).process, call.descriptor).get(), F_GETFL);
         if (flags < 0 || (flags & O_DIRECT) == 0) return;
+        return evict(known->second, call.handle, {SectorRange()});
     }
-    evict(known->second, call.handle,
-          recording_.store.range_of(call.offset, call.length == 0 ? UINT64_MAX : call.length));
+    const SectorStore& store = recording_.store;
+    std::vector<SectorRange> pages =
+        files_.failed_pages(known->second)
+            .pages_in(store,
+                      store.range_of(call.offset, call.length == 0 ? UINT64_MAX : call.length));
+    const auto path = link_target(call.handle);
+    for (const pid_t process : faults_.errors().processes())
+        for (const MappedRange& range : mapped_ranges(process))
+            if (range.path == path)
+                std::erase_if(pages, [&](SectorRange page) {
+                    return has_page(process, range, page.first * store.sector_bytes());
+                });
+    evict(known->second, call.handle, pages);
 }
 
-void CallRecorder::evict(NodeId node, const std::string& handle, SectorRange range) {
+void CallRecorder::evict(NodeId node, const std::string& handle,
+                         const std::vector<SectorRange>& ranges) {
     find_stores();
     const size_t before = recording_.changes.size();
-    files_.evict(node, handle, range);
+    for (const SectorRange range : ranges) files_.evict(node, handle, range);
     if (recording_.changes.size() == before) return;
     recording_.syncs.push_back(
         {Sync::Kind::eviction, time_of(recording_.calls.size()), recording_.changes.size(), node});

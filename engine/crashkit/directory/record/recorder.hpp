@@ -85,7 +85,7 @@ class CallRecorder final : public Observer {
     void add_failed_sync(const FileCall& call, const InFlight& flight, Sync sync,
                          const std::string& path, const std::string& text);
     void evict_for(const FileCall& call);
-    void evict(NodeId node, const std::string& handle, SectorRange range);
+    void evict(NodeId node, const std::string& handle, const std::vector<SectorRange>& ranges);
     void end_on_names(const FileCall& call, NodeId node);
     void end_rename(const FileCall& call, NodeId moved);
 

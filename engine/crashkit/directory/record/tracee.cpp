@@ -36,10 +36,19 @@ std::vector<MappedRange> mapped_ranges(pid_t thread, uint64_t address, uint64_t 
         const uint64_t from = std::max(begin, address);
         ranges.push_back({line.substr(static_cast<size_t>(path_at)), access[3] == 's',
                           access[1] == 'w', access[2] == 'x', makedev(high, low), inode,
-                          offset + from - begin, std::min(end, last) - from,
+                          offset + from - begin, std::min(end, last) - from, from,
                           process_path(thread) + "/map_files/" + line.substr(0, line.find(' '))});
     }
     return ranges;
+}
+
+bool has_page(pid_t thread, const MappedRange& range, uint64_t offset) {
+    constexpr int kPresentBit = 63;
+    if (offset < range.offset || offset - range.offset >= range.length) return false;
+    const uint64_t page =
+        (range.address + offset - range.offset) / static_cast<uint64_t>(::getpagesize());
+    const os::File table = os::File::open_quietly(process_path(thread) + "/pagemap");
+    return table.read_value<uint64_t>(page * sizeof(uint64_t)).value_or(0) >> kPresentBit != 0;
 }
 
 Ancestry ancestry_of(pid_t thread) {

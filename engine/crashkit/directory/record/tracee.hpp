@@ -24,10 +24,14 @@ struct MappedRange {
     ino_t inode = 0;
     uint64_t offset = 0;
     uint64_t length = 0;
+    uint64_t address = 0;
     std::string link;  // in /proc, with the permissions of the descriptor that was mapped
 };
 std::vector<MappedRange> mapped_ranges(pid_t thread, uint64_t address = 0,
                                        uint64_t length = INT64_MAX);
+
+// Whether the thread's page table has the page at this offset of the mapped file.
+bool has_page(pid_t thread, const MappedRange& range, uint64_t offset);
 
 struct Ancestry {
     pid_t process = 0;
