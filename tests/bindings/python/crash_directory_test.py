@@ -130,6 +130,24 @@ def test_a_retried_sync_is_found_by_a_failing_call(data):
     assert "after the failed fsync" in report.violations[0]["where"]
 
 
+def test_a_restart_and_an_accepted_violation(data):
+    def workload(history):
+        if not (data / "note").exists():
+            return replace_note(data)(history)
+        assert history.begin("ore") == 1  # The history goes on.
+        history.acknowledge(1)
+
+    def run(**options):
+        (data / "note").unlink(missing_ok=True)
+        return crash.run_directory(data, workload, read_note, oracle, fail="kill", complete=True,
+                                   keep_going=True, recovery_time_max=120, **options)
+
+    causes = [violation["cause"] for violation in run().violations]
+    assert causes and all("after the kill before the fsync of './'" in cause for cause in causes)
+    report = run(accepted=[*causes, "other | *"])
+    assert (report.violations, report.data["unmatched"]) == ([], ["other | *"])
+
+
 def test_a_recording_is_searched_again(data, tmp_path):
     options = {"image_folder": tmp_path, **QUICK}
     assert crash.run_directory(data, replace_note(data, False), lambda copy: "ore\n", oracle,

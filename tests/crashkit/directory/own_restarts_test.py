@@ -6,36 +6,38 @@ import unittest
 
 from directory_run import FULL, OK, VIOLATION, DirectoryRun
 
-CHECK = """f() { promised=$(awk '/^forced/ { n = $2 + 1 } END { print n + 0 }')
-    said=$(cd "$1" && %s write %s 0) || { echo "$said"; exit 1; }
+CHECK = """f() { promised=$(awk '/^forced/ { n = $2 + 1 } /^appended/ { n++ } END { print n + 0 }')
+    said=$(cd "$1" && %s 0) || { echo "$said"; exit 1; }
     [ "${said#holds }" -ge "$promised" ] || { echo "a forced step is lost"; exit 1; }; }; f"""
 
 
 class OwnRestarts(DirectoryRun):
     parent_folder = "/var/tmp"  # On tmpfs the log knows that no sync can fail.
 
-    def restart(self, code, program, workload, steps):
+    def restart(self, code, program, workload, verb, kinds="sync,kill"):
+        """Each crash point gets the image in which nothing survives."""
         self.shell(f"cd db; {program} create {workload}")
-        text = self.crash(code, f"cd db; exec {program} write {workload} {steps}",
-                          CHECK % (program, workload), "--fail", "sync,kill", "--restart",
-                          "--fail-runs", "100" if FULL or code != OK else "4", "--seconds", "1",
-                          "--images", "2", "--recovery-crashes", "0", "--violations", "1")
+        text = self.crash(code, f"cd db; exec {program} {verb} 4", CHECK % f"{program} {verb}",
+                          "--fail", kinds, "--restart", "--seconds", "1", "--images", "1",
+                          "--fail-runs", "100" if FULL or code != OK else "4",
+                          "--recovery-crashes", "0", "--violations", "1")
         print(text)
         return text
 
 
 class Today(OwnRestarts):
     def test_the_log(self):
-        self.assertNotIn("died", self.restart(OK, os.environ["DAX_FAULTS"], "recycling", 8))
+        self.assertNotIn("died", self.restart(OK, os.environ["DAX_FAULTS"], "recycling", "append"))
 
     def test_a_node(self):
-        self.assertNotIn("died", self.restart(OK, os.environ["DAX_FAULTS"], "state", 3))
+        self.assertNotIn("died", self.restart(OK, os.environ["DAX_FAULTS"], "state", "write state"))
 
 
 @unittest.skipUnless(os.path.exists(os.environ["DAX_RELEASED_FAULTS"]), "it was not built")
 class Released(OwnRestarts):
     def test_it_trusts_the_page_cache(self):
-        text = self.restart(VIOLATION, os.environ["DAX_RELEASED_FAULTS"], "recycling", 8)
+        text = self.restart(VIOLATION, os.environ["DAX_RELEASED_FAULTS"], "recycling", "append",
+                            "sync")
         self.assertRegex(text, r"after the failed msync .* \(call \d+\), in a run with a restart")
 
 

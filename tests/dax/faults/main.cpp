@@ -8,6 +8,9 @@
 //       many more steps, and prints "forced N" for each one that is acknowledged.
 //   faults create WORKLOAD
 //       Creates those files.
+//   faults append RECORDS
+//       Forces so many records to the pool of a log workload, and prints a line for each. Like most
+//       programs, it does not read the log first. With 0 it prints "holds N" instead.
 //   faults rules FILE_SYSTEM
 //       Prints the observations of rules.hpp.
 #include <sched.h>
@@ -56,6 +59,18 @@ void create_command(const std::string& name) {
     make_workload(name, progress)->create();
 }
 
+void append_command(uint64_t records) {
+    Log log = must(Log::open(kPool));
+    Stream stream = must(log.stream("records"));
+    for (uint64_t number = 0; number < records; ++number) {
+        must(stream.append(bytes_of(std::string(kValueBytesMax, 'r'))));
+        std::cout << "appended" << std::endl;
+    }
+    if (records > 0) return;
+    for (Reader reader = must(stream.read()); must(reader.next());) ++records;
+    std::cout << "holds " << records << std::endl;
+}
+
 void write_command(const std::string& name, uint64_t steps) {
     Progress progress;
     const auto workload = make_workload(name, progress);
@@ -81,6 +96,8 @@ int main(int argc, char** argv) try {
         cinnabar::faults::create_command(words[1]);
     else if (words.size() == 2 && words[0] == "rules")
         cinnabar::faults::rules_command(words[1]);
+    else if (words.size() == 2 && words[0] == "append")
+        cinnabar::faults::append_command(std::stoull(words[1]));
     else
         throw std::invalid_argument("the arguments are not those at the top of main.cpp");
     return 0;
