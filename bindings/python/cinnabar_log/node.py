@@ -55,7 +55,7 @@ class Transaction:
         Other nodes may apply it later, and keep its locks until then. Raises Aborted or Undecided;
         and Error, "working", while a Work is open."""
         if self._commit is not None:
-            return self._commit.result() if self._commit.done() else self._ask_outcome()
+            return self._finish_elsewhere(self._commit)
         self._node._owned[self.tid] = self
         try:
             _native.transaction_commit(self._handle)
@@ -78,15 +78,22 @@ class Transaction:
                 self._node._owned.pop(self.tid, None)
                 raise
             self._commit.add_done_callback(self._note_completion)
-        elif not self._commit.done() and self._commit.get_loop() is not asyncio.get_running_loop():
-            return self._ask_outcome()
+        elif self._commit.done() or self._commit.get_loop() is not asyncio.get_running_loop():
+            return self._finish_elsewhere(self._commit)
         try:
             await asyncio.shield(self._commit)
         except Aborted as aborted:
             raise aborted from self._raised
 
-    def _ask_outcome(self) -> None:
-        """The commit has begun in an event loop that does not run here, and may never run again."""
+    def _finish_elsewhere(self, commit: "asyncio.Future[None]") -> None:
+        """The commit has begun in an event loop that may never run again, not even the callbacks
+        of a future that is done."""
+        if commit.done():
+            self._note_completion(commit)
+            try:
+                return commit.result()
+            except Aborted as aborted:
+                raise aborted from self._raised
         self.outcome = self._node.outcome(self.tid)
         if self.outcome is Outcome.UNDECIDED:
             raise Undecided("the commit has begun in an event loop and has no outcome yet: await "

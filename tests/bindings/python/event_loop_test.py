@@ -265,6 +265,44 @@ def test_a_commit_outlives_its_loop():
         assert transaction.outcome is cnb.Outcome.COMMITTED
 
 
+@pytest.mark.parametrize("finish", [cnb.Transaction.commit,
+                                    lambda transaction: asyncio.run(transaction.commit_async())])
+def test_a_loop_ends_between_the_commit_and_its_callbacks(finish):
+    async def begin_commit():
+        commit = asyncio.create_task(transaction.commit_async())
+        await asyncio.sleep(0)
+        commit.cancel()
+
+    class Voter(cnb.Participant):
+        name = "voter"
+
+        def vote(self, _):
+            may_vote.wait(60)
+            return cnb.Vote.VOLATILE
+
+        def end(self, *_):
+            pass
+
+    may_vote, voter, loop = threading.Event(), Voter(), asyncio.new_event_loop()
+    cnb.create("server.pool", pool_bytes=16 << 20)
+    with cnb.RpcNode("server.pool", [voter], plain_text=True) as server, contextlib.closing(loop):
+        def join(request):
+            with voter.enter(request):
+                pass
+
+        with asyncio.run(connect(server, join=join)) as client:
+            transaction = client.begin()
+            client.call(transaction, SERVER, "join")
+            loop.run_until_complete(begin_commit())
+            may_vote.set()
+            while not transaction._commit.done():
+                loop.stop()
+                loop.run_forever()  # After stop(), it makes one iteration.
+            assert transaction.outcome is cnb.Outcome.UNDECIDED
+            finish(transaction)
+            assert transaction.outcome is cnb.Outcome.COMMITTED
+
+
 def test_ctrl_c_within_the_delivery_loses_no_result(monkeypatch):
     def interrupt(*_):
         monkeypatch.undo()
