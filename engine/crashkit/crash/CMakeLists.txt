@@ -1,9 +1,9 @@
 # The kit with which others crash-test their own structures; for tests alone, as the simulator is.
 cinnabar_room(crash
-    SOURCES code_place.cpp desk.cpp file_before.cpp history.cpp inside.cpp junit.cpp no_exit.cpp
-            postponed.cpp recorder.cpp recovered_image.cpp region.cpp report.cpp run.cpp
-            run_inside.cpp run_search.cpp run_violation.cpp source_line.cpp worker.cpp
-            worker_image.cpp workers.cpp
+    SOURCES code_place.cpp desk.cpp events.cpp file_before.cpp findings.cpp history.cpp junit.cpp
+            mapped_execution.cpp mapped_explainer.cpp mapped_judge.cpp mapped_model.cpp
+            mapped_replay.cpp no_exit.cpp recorder.cpp recovered_image.cpp region.cpp report.cpp
+            run.cpp search.cpp source_line.cpp worker.cpp worker_image.cpp workers.cpp
     USES explain)
 
 # The hook build for structures of others: whoever links it is compiled so that the kit is told of

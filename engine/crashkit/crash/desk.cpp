@@ -33,7 +33,7 @@ const char* words_of(Phase phase) {
         case Phase::first: return "recovery";
         case Phase::again: return "recovery of an already recovered image";
         case Phase::repeat: return "a second recovery of the same image";
-        case Phase::inside: return "recovery, rerun to inject a power failure into it,";
+        case Phase::recorded: return "recovery, rerun to inject a power failure into it,";
     }
     return "";
 }

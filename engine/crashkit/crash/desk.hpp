@@ -23,10 +23,10 @@ enum DeskState : uint32_t {
 };
 
 // What the zygote is to fork.
-enum class Order : uint32_t { none, worker, inside };
+enum class Order : uint32_t { none, worker, recorder };
 
 // What a worker is about, for whoever finds it dead.
-enum class Phase : uint32_t { first, again, repeat, inside };
+enum class Phase : uint32_t { first, again, repeat, recorded };
 const char* words_of(Phase phase);
 
 struct Desk {
@@ -37,12 +37,12 @@ struct Desk {
     // Of the request.
     bool check = false;
     bool tell_written = false;
+    Domain domain = Domain::cache_line;  // for a recording
     // Of the reply.
     bool recovered = false;
     bool unavailable = false;  // what the text says was not to be had, and nothing was recovered
     ViolationKind kind = ViolationKind::wrong;
-    bool written = false;   // recovery stored to its image
-    bool question = false;  // the text is one for whoever asked, and the request still stands
+    bool written = false;  // recovery stored to its image
     // Of either.
     size_t length = 0;
     // Of the worker.

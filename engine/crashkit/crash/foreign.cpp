@@ -71,7 +71,8 @@ std::string text_of(std::vector<void*>::const_iterator frame,
 
 }  // namespace
 
-Foreign::Foreign(const std::string& path, Run& run) : given_path_(path), run_(run) {
+Foreign::Foreign(const std::string& path, Recorder& recorder)
+    : given_path_(path), recorder_(recorder) {
     std::error_code ignored, nameless;
     path_ = without_links(path);
     is_folder_ = std::filesystem::is_directory(path_, ignored);
@@ -95,7 +96,8 @@ Foreign::Foreign(const std::string& path, Run& run) : given_path_(path), run_(ru
 }
 
 // In the child no other thread is there; where one of the parent's was at this, it knows nothing.
-Foreign::Foreign(const std::string& path, Run& run, const Foreign& of_parent) : Foreign(path, run) {
+Foreign::Foreign(const std::string& path, Recorder& recorder, const Foreign& of_parent)
+    : Foreign(path, recorder) {
     if (!of_parent.noted_.try_lock()) return;
     held_ = of_parent.held_;
     first_mappings_ = of_parent.first_mappings_;
@@ -241,11 +243,11 @@ bool Foreign::holds_file(int file) {
 
 bool Foreign::is_of_file(const Mapping& mapping, bool is_touched) {
     if (!concerns(mapping)) return false;
-    if (found() && recorder_->is_owned()) return take(mapping, is_touched);
+    if (found() && recorder_.is_owned()) return take(mapping, is_touched);
     const WithoutSignals alone;
     const std::lock_guard locked(unowned_);
     if (given_up_ || is_over_ || !concerns(mapping)) return false;
-    if (found() && !(is_touched ? recorder_->is_owner() : recorder_->may_be_owner())) return false;
+    if (found() && !(is_touched ? recorder_.is_owner() : recorder_.may_be_owner())) return false;
     return take(mapping, is_touched);
 }
 
@@ -253,14 +255,14 @@ bool Foreign::take(const Mapping& mapping, bool is_touched) {
     if (!found() && !attach(mapping)) return false;
     if (mapping.device_and_inode != device_and_inode_) return give_up(replaced()), false;
     mapping_ = mapping;
-    if (!is_there() || (is_touched && !recorder_->is_owner())) return false;
+    if (!is_there() || (is_touched && !recorder_.is_owner())) return false;
     if (sim::hooked()) see_plain_stores();
     return true;
 }
 
 bool Foreign::enter() {
     ++recording_;
-    if (active() && !is_over_ && recorder_->is_owned()) return true;
+    if (active() && !is_over_ && recorder_.is_owned()) return true;
     leave();
     return false;
 }
@@ -277,13 +279,13 @@ void Foreign::adopt() {
     if (!active()) return;
     // This one may itself be amidst a recording, and end by a signal's handler.
     const auto end = std::chrono::steady_clock::now() + kRecordingMax;
-    const auto is_held = [&] { return recording_ != 0 && !recorder_->is_owned(); };
+    const auto is_held = [&] { return recording_ != 0 && !recorder_.is_owned(); };
     while (is_held() && std::chrono::steady_clock::now() < end) ::usleep(100);
     if (is_held())
         return give_up(
             "a thread of the workload is blocked in a call, so the stores since the last crash "
             "point were not tested");
-    recorder_->adopt();
+    recorder_.adopt();
 }
 
 // Where that was done behind the last call that is seen, or by write(2) alone.
@@ -302,7 +304,7 @@ void Foreign::see_plain_stores() {
     if (seen.data() == seen_plainly_.data() && seen.size() == seen_plainly_.size()) return;
     seen_plainly_ = seen;
     hooked_.reset();
-    if (!seen.empty()) hooked_.emplace(seen, mapping_->offset, *recorder_);
+    if (!seen.empty()) hooked_.emplace(seen, mapping_->offset, recorder_);
 }
 
 void Foreign::note_child(const void* address) const {
@@ -313,7 +315,6 @@ void Foreign::note_child(const void* address) const {
 bool Foreign::attach(const Mapping& mapping) {
     if (claim_ && !claim_())
         return give_up("another program has the file mapped at the same time"), false;
-    if (!refusal_.empty()) return give_up(refusal_), false;
     if (were_there_.contains(mapping.path)) {
         give_up("'" + mapping.path +
                 "' was in the directory before the workload started, so its initial contents " +
@@ -342,21 +343,20 @@ bool Foreign::attach(const Mapping& mapping) {
             {Errc::io, "'" + mapping.path + "' cannot be mapped: " + std::strerror(errno), {}, {}});
     view_ = {static_cast<std::byte*>(view), bytes};
     before->resize(bytes);  // what was added since is zeros
-    recorder_.emplace(view_, std::as_bytes(std::span(*before)), Domain::cache_line);
-    recorder_->if_nothing_forces(
+    recorder_.tear_by(sector_bytes_);
+    recorder_.disown();
+    recorder_.read_while([this] { return active() && usable(); });
+    recorder_.attach(
+        view_, std::as_bytes(std::span(*before)), Domain::cache_line,
         "no libpmem call or msync made anything durable, so all stores count as unflushed; inline "
         "flush instructions are not traced: call pmem_persist instead");
-    recorder_->tear_by(sector_bytes_);
-    recorder_->disown();
-    recorder_->read_while([this] { return active() && usable(); });
     is_found_ = true;
-    if (const auto watched = run_.watch(*recorder_); !watched) return fail(watched.error());
     return true;
 }
 
 // Not for another thread.
 bool Foreign::usable() {
-    return recorder_->is_owner() && is_there();
+    return recorder_.is_owner() && is_there();
 }
 
 // Not where a part of the view has lost its file.
@@ -380,20 +380,20 @@ std::optional<size_t> Foreign::size_now() const {
     return static_cast<size_t>(now.st_size);
 }
 
-bool Foreign::fail(Error error) {
+bool Foreign::fail(const Error& error) {
     given_up_ = true;
-    failed_ = std::move(error);
+    recorder_.fail(error);
     return false;
 }
 
 void Foreign::give_up(const std::string& why) {
     given_up_ = true;
-    run_.add(ViolationKind::misuse, why);
+    recorder_.misuse(why);
 }
 
-Site Foreign::place(const Call& call) {
+const std::string& Foreign::place(const Call& call) {
     // Every recorded call passes here. Only msync and fsync make a file on a disk durable.
-    if (!std::string_view(call.function).ends_with("sync")) recorder_->tear_by(sizeof(uint64_t));
+    if (!std::string_view(call.function).ends_with("sync")) recorder_.tear_by(sizeof(uint64_t));
     constexpr int frames_max = 24;
     std::vector<void*> frames(frames_max);
     frames.resize(static_cast<size_t>(::backtrace(frames.data(), frames_max)));
@@ -401,7 +401,7 @@ Site Foreign::place(const Call& call) {
     if (is_new)
         known->second = call.function +
                         text_of(std::find(frames.begin(), frames.end(), call.from), frames.end());
-    return recorder_->place(known->second);
+    return known->second;
 }
 
 // What lies in other mappings behind the first one may be another place of the file, or none.
@@ -430,39 +430,33 @@ Foreign::Part Foreign::part_in(const Mapping& mapping, uintptr_t begin, uintptr_
 }
 
 void Foreign::flush(const Call& call, const void* at, size_t length) {
-    run_.listen();
-    const Site where = place(call);
+    const std::string& where = place(call);
     for (const Part& part : parts_of(at, length))
-        recorder_->flush(part.begin, part.end - part.begin, where);
+        recorder_.flush(part.begin, part.end - part.begin, where);
 }
 
 void Foreign::fence(const Call& call) {
-    // It may be for another file.
-    if (!is_there()) return;
-    run_.listen();
-    recorder_->fence(place(call));
+    recorder_.fence(place(call));
 }
 
 void Foreign::sync_file(const Call& call) {
-    run_.listen();
-    const Site where = place(call);
-    recorder_->flush(0, view_.size(), where);
-    recorder_->fence(where);
+    const std::string& where = place(call);
+    recorder_.flush(0, view_.size(), where);
+    recorder_.fence(where);
 }
 
 void Foreign::before_store(const Call& call) {
-    run_.listen();
-    recorder_->notice(place(call));
+    recorder_.notice(place(call));
 }
 
 void Foreign::after_store(const Call& call, const void* at, size_t length, bool past_caches,
                           bool flushed) {
-    const Site where = place(call);
+    const std::string& where = place(call);
     for (const Part& part : parts_of(at, length)) store_part(part, past_caches, flushed, where);
 }
 
 // What is not a whole line goes through the caches in any case.
-void Foreign::store_part(Part part, bool past_caches, bool flushed, Site place) {
+void Foreign::store_part(Part part, bool past_caches, bool flushed, const std::string& place) {
     using Kind = Recorder::Kind;
     const uint64_t first = (part.begin + sim::kLineBytes - 1) / sim::kLineBytes * sim::kLineBytes;
     const uint64_t last = part.end / sim::kLineBytes * sim::kLineBytes;
@@ -472,10 +466,10 @@ void Foreign::store_part(Part part, bool past_caches, bool flushed, Site place) 
     record({last, part.end}, Kind::bag, flushed, place);
 }
 
-void Foreign::record(Part part, Recorder::Kind kind, bool flushed, Site place) {
+void Foreign::record(Part part, Recorder::Kind kind, bool flushed, const std::string& place) {
     if (part.end <= part.begin) return;
-    recorder_->stored(part.begin, part.end - part.begin, kind, place);
-    if (flushed) recorder_->flush(part.begin, part.end - part.begin, place);
+    recorder_.stored(part.begin, part.end - part.begin, kind, place);
+    if (flushed) recorder_.flush(part.begin, part.end - part.begin, place);
 }
 
 }  // namespace cinnabar::crash

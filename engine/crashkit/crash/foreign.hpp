@@ -21,7 +21,6 @@
 
 #include "crashkit/crash/hooked_stores.hpp"
 #include "crashkit/crash/recorder.hpp"
-#include "crashkit/crash/run.hpp"
 
 namespace cinnabar::crash {
 
@@ -36,9 +35,9 @@ class Foreign {
     // Before the workload. What the file holds when it is mapped first is durable; where the caller
     // has mapped it already, what it holds now. A folder stands for the first file in it that is
     // found in a mapping; one that was there before is refused.
-    Foreign(const std::string& path, Run& run);
+    Foreign(const std::string& path, Recorder& recorder);
     // Of a child, with what its parent saw mapped before it forked.
-    Foreign(const std::string& path, Run& run, const Foreign& of_parent);
+    Foreign(const std::string& path, Recorder& recorder, const Foreign& of_parent);
     Foreign(const Foreign&) = delete;
     Foreign& operator=(const Foreign&) = delete;
     ~Foreign();
@@ -53,8 +52,6 @@ class Foreign {
     // Calls `use` if a file is being recorded, and the calling thread is the recorded one.
     static void with_recorder(const std::function<void(Recorder&)>& use);
 
-    // From now on a mapping of the file is misuse, for that reason.
-    void refuse(std::string why) { refusal_ = std::move(why); }
     // Asked once the file is found, before anything of it is recorded: false, and the mapping is
     // misuse, since another process records it.
     void claim_by(std::function<bool()> claim) { claim_ = std::move(claim); }
@@ -86,10 +83,8 @@ class Foreign {
     const std::string& began_with() const { return began_with_; }
     const std::string& mapped_path() const { return mapped_path_; }
     bool active() const { return found() && !given_up_; }
-    // Said by misuse, or by failed().
+    // The recorder has been given the misuse or the error.
     bool has_given_up() const { return given_up_; }
-    // Why the file cannot be recorded, where the system has failed a call for that.
-    const std::optional<Error>& failed() const { return failed_; }
 
     // For a thread that has entered; `at`, here and below, was found by holds(). For a range behind
     // the file's end nothing is done.
@@ -144,12 +139,12 @@ class Foreign {
     void see_plain_stores();
     std::optional<size_t> size_now() const;
     void give_up(const std::string& why);
-    bool fail(Error error);
-    Site place(const Call& call);
+    bool fail(const Error& error);
+    const std::string& place(const Call& call);
     std::vector<Part> parts_of(const void* at, size_t length) const;
     Part part_in(const Mapping& mapping, uintptr_t begin, uintptr_t end) const;
-    void store_part(Part part, bool past_caches, bool flushed, Site place);
-    void record(Part part, Recorder::Kind kind, bool flushed, Site place);
+    void store_part(Part part, bool past_caches, bool flushed, const std::string& place);
+    void record(Part part, Recorder::Kind kind, bool flushed, const std::string& place);
 
     const pid_t process_ = ::getpid();  // children are other workloads
     const std::string given_path_;
@@ -166,18 +161,16 @@ class Foreign {
     size_t mapped_elsewhere_next_ = 0;
     std::string began_with_;
     std::set<std::string> were_there_;  // in the folder
-    std::string refusal_;
     uint64_t sector_bytes_ = 0;
     std::function<bool()> claim_;
     std::function<void()> child_call_;
-    Run& run_;
+    Recorder& recorder_;
     // Held by who changes what stands below, while no thread owns the recorder.
     std::mutex unowned_;
     std::atomic<bool> is_over_ = false;
     std::atomic<int> recording_ = 0;
-    std::atomic<bool> is_found_ = false;  // of the next three all is known
-    std::optional<Recorder> recorder_;
-    std::string mapped_path_;  // as the map of the process has it
+    std::atomic<bool> is_found_ = false;  // of the next two all is known
+    std::string mapped_path_;             // as the map of the process has it
     std::string device_and_inode_;
     std::optional<Mapping> mapping_;      // where the file was last seen
     std::optional<HookedStores> hooked_;  // stores to it there, of hooked code
@@ -187,7 +180,6 @@ class Foreign {
     struct stat status_ = {};  // as it was attached
     std::string attached_path_;
     std::atomic<bool> given_up_ = false;
-    std::optional<Error> failed_;
     std::map<std::vector<void*>, std::string> callers_;
 };
 

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <map>
 #include <span>
+#include <string>
 
 #include "crashkit/crash/code_place.hpp"
 #include "crashkit/crash/recorder.hpp"
@@ -48,9 +49,9 @@ class HookedStores : public sim::Watcher {
         recorder_.stored_plainly(offset_, length_, place_of(behind_));
         length_ = 0;
     }
-    Site place_of(const void* behind) {
-        const auto [known, is_new] = places_.try_emplace(behind, Site::none);
-        if (is_new) known->second = recorder_.place("plain store at " + code_place(behind).text());
+    const std::string& place_of(const void* behind) {
+        const auto [known, is_new] = places_.try_emplace(behind);
+        if (is_new) known->second = "plain store at " + code_place(behind).text();
         return known->second;
     }
 
@@ -61,7 +62,7 @@ class HookedStores : public sim::Watcher {
     uint64_t offset_ = 0;
     size_t length_ = 0;
     const void* behind_ = nullptr;
-    std::map<const void*, Site> places_;
+    std::map<const void*, std::string> places_;
 };
 
 }  // namespace cinnabar::crash

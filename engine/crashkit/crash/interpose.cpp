@@ -176,7 +176,7 @@ void Foreign::watch(Foreign* foreign) {
 }
 
 void Foreign::with_recorder(const std::function<void(Recorder&)>& use) {
-    if (const Recording foreign; foreign) use(*foreign->recorder_);
+    if (const Recording foreign; foreign) use(foreign->recorder_);
 }
 
 void Foreign::wait_for_visitors() {

@@ -8,17 +8,13 @@ RecoveredImage* the_recovered = nullptr;
 
 }  // namespace
 
-void RecoveredImage::run_workload() {
-    struct Recovering {
-        explicit Recovering(RecoveredImage& image) : of(image) { the_recovered = &of; }
-        ~Recovering() {  // whatever ends the recovery
-            the_recovered = nullptr;
-            of.told_.reset();
-        }
-        RecoveredImage& of;
-    };
-    const Recovering recovering(*this);
-    run_.run_workload();
+RecoveredImage::RecoveredImage(std::span<std::byte> memory, Domain domain, Recorder& recorder)
+    : memory_(memory), before_(memory.begin(), memory.end()), domain_(domain), recorder_(recorder) {
+    the_recovered = this;
+}
+
+RecoveredImage::~RecoveredImage() {
+    the_recovered = nullptr;
 }
 
 std::optional<RecoveredImage::Part> RecoveredImage::attached(std::span<std::byte> memory,
@@ -29,29 +25,21 @@ std::optional<RecoveredImage::Part> RecoveredImage::attached(std::span<std::byte
         return std::nullopt;
     if (domain != image->domain_ && !image->refused_) {
         image->refused_ = true;
-        image->run_.add(ViolationKind::misuse,
-                        "recovery attaches a region to its image in a different persistence domain "
-                        "than the workload used");
+        image->recorder_.misuse(
+            "recovery attaches a region to its image in a different persistence domain than the "
+            "workload used");
     }
-    if (image->refused_ || !image->begin_recording()) return std::nullopt;
-    return Part{&*image->recorder_, static_cast<uint64_t>(memory.data() - image->memory_.data())};
+    if (image->refused_) return std::nullopt;
+    if (!image->told_) {
+        image->recorder_.attach(image->memory_, image->before_, domain);
+        image->told_.emplace(image->memory_, 0, image->recorder_);
+    }
+    return Part{&image->recorder_, static_cast<uint64_t>(memory.data() - image->memory_.data())};
 }
 
 bool RecoveredImage::contains(std::span<const std::byte> memory) const {
     return memory.data() >= memory_.data() &&
            memory.data() + memory.size() <= memory_.data() + memory_.size();
-}
-
-bool RecoveredImage::begin_recording() {
-    if (recorder_) return true;
-    recorder_.emplace(memory_, before_, domain_);
-    if (const auto watched = run_.watch(*recorder_); !watched) {
-        run_.add(ViolationKind::misuse, watched.error().message);
-        refused_ = true;
-        return false;
-    }
-    told_.emplace(memory_, 0, *recorder_);
-    return true;
 }
 
 }  // namespace cinnabar::crash

@@ -9,26 +9,22 @@
 #include <optional>
 #include <span>
 #include <thread>
+#include <vector>
 
 #include "cinnabar/crash.hpp"
 #include "crashkit/crash/hooked_stores.hpp"
 #include "crashkit/crash/recorder.hpp"
-#include "crashkit/crash/run.hpp"
 
 namespace cinnabar::crash {
 
 class RecoveredImage {
   public:
-    // `before`: what the image held when the recovery began. The domain is that of the region whose
-    // image it is.
-    RecoveredImage(std::span<std::byte> memory, std::span<const std::byte> before, Domain domain,
-                   Run& run)
-        : memory_(memory), before_(before), domain_(domain), run_(run) {}
+    // The domain is that of the region whose image it is. While this object exists, the recorder
+    // gets what is done to regions that are attached to the memory.
+    RecoveredImage(std::span<std::byte> memory, Domain domain, Recorder& recorder);
+    ~RecoveredImage();
     RecoveredImage(const RecoveredImage&) = delete;
     RecoveredImage& operator=(const RecoveredImage&) = delete;
-
-    // The run's workload is the recovery: until it ends regions are attached here.
-    void run_workload();
 
     struct Part {
         Recorder* recorder;
@@ -41,15 +37,13 @@ class RecoveredImage {
 
   private:
     bool contains(std::span<const std::byte> memory) const;
-    bool begin_recording();
 
     const std::span<std::byte> memory_;
-    const std::span<const std::byte> before_;
+    const std::vector<std::byte> before_;
     const Domain domain_;
-    Run& run_;
+    Recorder& recorder_;
     const pid_t process_ = ::getpid();
     const std::thread::id thread_ = std::this_thread::get_id();
-    std::optional<Recorder> recorder_;
     std::optional<HookedStores> told_;
     bool refused_ = false;
 };

@@ -91,8 +91,7 @@ void Region::store_word(void* to, const void* value, size_t length, const Where&
 void Region::store_range(void* to, const void* from, size_t length, int kind, const Where& where) {
     const Range range(*this, to, length);
     if (refuse(recorder_, range, "store", where)) return;
-    const Site place =
-        recorder_ == nullptr ? Site::none : recorder_->place(text_of("store", where));
+    const std::string place = recorder_ == nullptr ? "" : text_of("store", where);
     if (recorder_ != nullptr) recorder_->notice(place);
     std::memmove(to, from, length);
     if (recorder_ != nullptr)
@@ -119,12 +118,12 @@ void Region::flush(const void* from, size_t length, Where where) {
     const std::string text = text_of("flush", where);
     if (domain_ == Domain::page)
         return recorder_->misuse(text + ": the page domain has no flush; call sync or persist");
-    recorder_->flush(recorded_at_ + range.offset, length, recorder_->place(text));
+    recorder_->flush(recorded_at_ + range.offset, length, text);
 }
 
 void Region::fence(Where where) {
     if (recorder_ == nullptr || !recorder_->is_owner()) return;
-    recorder_->fence(recorder_->place(text_of("fence", where)));
+    recorder_->fence(text_of("fence", where));
 }
 
 void Region::sync(const void* from, size_t length, Where where) {
@@ -133,7 +132,7 @@ void Region::sync(const void* from, size_t length, Where where) {
     const std::string text = text_of("sync", where);
     if (domain_ != Domain::page)
         return recorder_->misuse(text + ": only the page domain has sync; call persist");
-    recorder_->sync(recorded_at_ + range.offset, length, recorder_->place(text));
+    recorder_->sync(recorded_at_ + range.offset, length, text);
 }
 
 void Region::persist(const void* from, size_t length, Where where) {

@@ -1,6 +1,5 @@
 // A run over a file that code of others maps. Part of the interposer: whoever calls this has
 // libpmem's functions, msync and mmap replaced (interpose.cpp).
-#include <memory>
 #include <optional>
 
 #include "crashkit/crash/file_before.hpp"
@@ -11,34 +10,37 @@ namespace cinnabar::crash {
 
 namespace {
 
-void run_workload(Foreign& foreign, Run& run) {
+// Returns false if the function has never used the file, for no reason that was recorded.
+bool watch_file(const std::string& path, Recorder& recorder, const std::function<void()>& call) {
     struct Watching {
         ~Watching() {  // whatever ends the run
             Foreign::watch(nullptr);
             Foreign::wait_for_visitors();
         }
     };
-    const Watching watching;
-    Foreign::watch(&foreign);
-    run.run_workload();
-}
-
-// A recovery may be one that calls nothing of libpmem.
-std::shared_ptr<void> watch_recovery(const std::string& path, Run& run) {
-    auto foreign = std::make_shared<Foreign>(path, run);
-    run_workload(*foreign, run);
-    if (foreign->failed()) run.add(ViolationKind::misuse, foreign->failed()->message);
-    return foreign;
-}
-
-Result<void> run_watched(const std::string& path, Foreign& foreign, Run& run) {
-    run_workload(foreign, run);
+    Foreign foreign(path, recorder);
+    {
+        const Watching watching;
+        Foreign::watch(&foreign);
+        call();
+    }
     foreign.end();
-    if (foreign.failed()) return fail(*foreign.failed());
-    if (!foreign.found() && !foreign.has_given_up())
-        run.add(ViolationKind::misuse,
-                "the workload called neither libpmem nor msync with an address in '" + path + "'");
-    return {};
+    return foreign.found() || foreign.has_given_up();
+}
+
+// Before each further run, the file becomes again what it was.
+Run::Watch watch_of_file(const std::string& path, bool may_repeat) {
+    return [path, may_repeat, before = std::optional<FileBefore>()](
+               Recorder& recorder, const std::function<void()>& workload) mutable -> Result<void> {
+        if (const auto back = before ? before->put_back() : Result<void>(); !back)
+            return fail(back.error().code,
+                        "the workload cannot be run again: " + back.error().message);
+        if (may_repeat && !before) before.emplace(path);
+        if (!watch_file(path, recorder, workload))
+            recorder.misuse("the workload called neither libpmem nor msync with an address in '" +
+                            path + "'");
+        return {};
+    };
 }
 
 }  // namespace
@@ -46,37 +48,12 @@ Result<void> run_watched(const std::string& path, Foreign& foreign, Run& run) {
 Result<Report> run_file(const std::string& path, const Test& test, const Options& options) {
     if (path.empty())
         return fail(Errc::invalid_argument, "run_file needs the path of the mapped file");
-    if (const auto valid = Run::check(test, options); !valid) return fail(valid.error());
-    Run::remove_left(options);
-    Run run(test, options, {.watch = watch_recovery, .elsewhere = {}});
-    if (const auto started = run.start(); !started) return fail(started.error());
-    Foreign foreign(path, run);
-    std::optional<FileBefore> before;
-    if (options.fixes_max > 0) before.emplace(path);
-    if (const auto watched = run_watched(path, foreign, run); !watched)
-        return fail(watched.error());
-    const auto repeat = [&](Run& again) -> Result<Report> {
-        if (const auto back = before->put_back(); !back) return fail(back.error());
-        Foreign another(path, again);
-        if (const auto watched = run_watched(path, another, again); !watched)
-            return fail(watched.error());
-        return again.finish();
-    };
-    run.look_earlier(repeat);
-    run.try_fixes(repeat);
-    return run.finish();
+    return Run(test, options, watch_of_file(path, options.fixes_max > 0), watch_file).search();
 }
 
 Result<std::vector<std::byte>> image_of_file(const std::string& path, const Test& test,
                                              std::string_view replay) {
-    const Options options;
-    if (const auto valid = Run::check(test, options); !valid) return fail(valid.error());
-    Run run(test, options, {.watch = watch_recovery, .elsewhere = {}});
-    if (const auto known = run.look_for(replay); !known) return fail(known.error());
-    Foreign foreign(path, run);
-    if (const auto watched = run_watched(path, foreign, run); !watched)
-        return fail(watched.error());
-    return run.found();
+    return Run(test, Options(), watch_of_file(path, false), watch_file).image_of(replay);
 }
 
 }  // namespace cinnabar::crash

@@ -12,7 +12,7 @@
 
 namespace cinnabar::crash {
 
-// Words are named by their offset in the file, divided by 8. Writes are numbered by the Recorder.
+// Words are named by their offset in the file, divided by 8.
 class Transactions {
   public:
     // An outermost transaction begins. The `changed` words were stored before it, so they are
@@ -29,26 +29,28 @@ class Transactions {
         end = std::max(end, (offset + length + 7) / 8);
     }
 
-    // The `changed` words were stored inside the transaction, and `write` will record them.
-    void stored(const std::vector<uint64_t>& changed, uint64_t write) {
+    // The `changed` words were stored inside the transaction, and the next store event will hold
+    // them.
+    void stored(const std::vector<uint64_t>& changed) {
         if (!has_begun_) return;
         auto range = ranges_.begin();
         for (const uint64_t word : changed) {  // Both are in ascending order.
             while (range != ranges_.end() && range->second <= word) ++range;
             const bool is_added = range != ranges_.end() && range->first <= word;
-            if (!is_added && !exempt_.contains(word)) unadded_.emplace(word, write);
+            if (!is_added && !exempt_.contains(word)) unadded_.insert(word);
         }
     }
 
-    bool is_unadded(uint64_t word, uint64_t write) const {
-        return unadded_.contains({word, write});
+    std::vector<uint64_t> take_unadded() {
+        const std::set<uint64_t> words = std::exchange(unadded_, {});
+        return {words.begin(), words.end()};
     }
 
   private:
     bool has_begun_ = false;
     std::set<uint64_t> exempt_;
     std::map<uint64_t, uint64_t> ranges_;  // from the first word to the end
-    std::set<std::pair<uint64_t, uint64_t>> unadded_;
+    std::set<uint64_t> unadded_;
 };
 
 }  // namespace cinnabar::crash

@@ -7,9 +7,9 @@
 #include <optional>
 #include <string>
 
+#include "crashkit/crash/recovered_image.hpp"
 #include "crashkit/crash/unavailable.hpp"
 #include "crashkit/crash/worker_image.hpp"
-#include "crashkit/crash/workers.hpp"
 #include "os/worker_process.hpp"
 
 namespace cinnabar::crash {
@@ -35,12 +35,12 @@ Outcome recover(Desk& desk, Recovery& recovery) {
 }
 
 // Whatever leaves the recovery, as an outcome.
-Outcome caught(Desk& desk, Recovery& recovery, const Options& options) {
+Outcome caught(Desk& desk, const Options& options, const std::function<Outcome()>& call) {
     const auto failed = [&](ViolationKind kind, const std::string& how) -> Outcome {
         return {false, kind, words_of(desk.phase.load()) + how};
     };
     try {
-        return recover(desk, recovery);
+        return call();
     } catch (const Unavailable& error) {
         return {.recovered = false, .text = error.what(), .unavailable = true};
     } catch (const std::bad_alloc&) {
@@ -81,7 +81,36 @@ void be_worker(Desk& desk, int shared_image, const Test& test, const Options& op
         for (;;) ::pause();  // until it is killed: an end would be an answer too
     }
     os::limit_memory(os::Memory::address_space, options.recovery_memory_bytes_max);
-    while (desk.wait_for(kRequest)) answer(desk, caught(desk, *recovery, options));
+    while (desk.wait_for(kRequest))
+        answer(desk, caught(desk, options, [&] { return recover(desk, *recovery); }));
+    ::_exit(0);
+}
+
+void be_recorder(Desk& desk, int shared_image, const Test& test, const Options& options,
+                 const WatchFile& watch_file) {
+    os::confine_worker();
+    desk.wait_for(kRequest);
+    std::string recording;
+    Outcome outcome = caught(desk, options, [&] {
+        Recovery recovery(shared_image, test, options.image_folder);
+        recovery.renew();
+        Recorder recorder([&](const Event& event) { recording += encoded(event); });
+        const auto run = [&] {
+            (void)recovery.run();
+            recorder.end();
+        };
+        if (recovery.file()) {
+            watch_file(recovery.file()->path(), recorder, run);
+        } else {
+            const RecoveredImage image(recovery.memory()->bytes(), desk.domain, recorder);
+            run();
+        }
+        return Outcome();
+    });
+    for (size_t sent = 0; desk.wait_for(kRequest); sent += Desk::kTextMax) {
+        if (outcome.recovered) outcome.text = recording.substr(sent, Desk::kTextMax);
+        answer(desk, outcome);
+    }
     ::_exit(0);
 }
 

@@ -3,9 +3,13 @@
 
 #include "cinnabar/crash.hpp"
 #include "crashkit/crash/desk.hpp"
+#include "crashkit/crash/workers.hpp"
 
 namespace cinnabar::crash {
 
 [[noreturn]] void be_worker(Desk& desk, int shared_image, const Test& test, const Options& options);
+// It records one recovery instead, and has no memory limit, since it keeps copies of the image.
+[[noreturn]] void be_recorder(Desk& desk, int shared_image, const Test& test,
+                              const Options& options, const WatchFile& watch_file);
 
 }  // namespace cinnabar::crash

@@ -4,7 +4,6 @@
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
-#include <sys/uio.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -16,7 +15,7 @@
 #include <new>
 
 #include "crashkit/crash/desk.hpp"
-#include "crashkit/crash/inside.hpp"
+#include "crashkit/crash/events.hpp"
 #include "crashkit/crash/printable.hpp"
 #include "crashkit/crash/worker.hpp"
 
@@ -46,13 +45,6 @@ tl::unexpected<Error> failed(const std::string& what) {
 ViolationKind kind_in(Phase phase, ViolationKind kind) {
     if (phase == Phase::first || kind == ViolationKind::hung) return kind;
     return phase == Phase::again ? ViolationKind::not_idempotent : ViolationKind::not_deterministic;
-}
-
-// By exec: then nobody is left to give orders.
-bool has_become_another_program(pid_t process, Desk* desk) {
-    char byte = 0;
-    const struct iovec here = {&byte, 1}, there = {desk, 1};
-    return ::process_vm_readv(process, &here, 1, &there, 1, 0) < 0 && errno == EFAULT;
 }
 
 std::string shortened(const std::string& text) {
@@ -110,9 +102,7 @@ void Workers::be_zygote(pid_t parent) {
     for (;;) {
         const Order order = desk_->take_order(std::chrono::seconds(1));
         // Of a parent that has become another user's process no signal tells.
-        if (order == Order::none &&
-            (::getppid() != parent || has_become_another_program(parent, desk_)))
-            ::_exit(0);
+        if (order == Order::none && ::getppid() != parent) ::_exit(0);
         if (order == Order::none) continue;
         const pid_t before = desk_->worker.load();
         if (before > 0) TEMP_FAILURE_RETRY(::waitpid(before, nullptr, 0));
@@ -123,7 +113,7 @@ void Workers::be_zygote(pid_t parent) {
             ::setpgid(0, 0);
             ::sigaction(SIGTERM, &handler_before, nullptr);
             ::sigprocmask(SIG_SETMASK, &blocked_before, nullptr);
-            if (order == Order::inside) be_inside(*desk_, image_, test_, options_, file_crashes_);
+            if (order == Order::recorder) be_recorder(*desk_, image_, test_, options_, watch_file_);
             be_worker(*desk_, image_, test_, options_);
         }
         desk_->worker = worker;
@@ -159,6 +149,8 @@ int Workers::open_image() const {
 
 Result<std::span<std::byte>> Workers::image(size_t bytes) {
     if (memory_.size() == bytes) return memory_;
+    if (!memory_.empty())
+        return fail(Errc::io, "the file has another size than before, which is not modelled");
     const int image = open_image();
     if (image < 0)
         return fail(Errc::io,
@@ -227,23 +219,18 @@ std::chrono::milliseconds Workers::recovery_time_max() const {
 
 // Whatever begins on behalf of the request has that time.
 bool Workers::wait_for_reply(std::chrono::milliseconds time_max) {
-    for (;;) {
-        const auto begun = desk_->begun.load();
-        if (desk_->wait_while(kRequest, begun + time_max)) return true;
-        if (desk_->begun.load() == begun) return false;
-    }
+    constexpr std::chrono::milliseconds kPolledEvery(100);
+    while (!wait_while(kRequest, std::min(time_max, kPolledEvery)))
+        if (std::chrono::steady_clock::now() >= desk_->begun.load() + time_max || !goes_on_())
+            return false;
+    return true;
 }
 
-Outcome Workers::recover_once(bool check, bool tell_written) {
-    if (on_recovery_) on_recovery_();
-    if (const auto hired = hire(Order::worker); !hired)
-        return {.recovered = false, .text = hired.error().message, .unavailable = true};
-    recoveries_ += check ? 3 : 1;
-    desk_->check = check;
-    desk_->tell_written = tell_written;
-    desk_->begin(Phase::first);
+// A worker that has not succeeded is dismissed.
+Outcome Workers::request(Phase phase, std::chrono::milliseconds time_max) {
+    desk_->begin(phase);
     if (!desk_->change(kIdle, kRequest)) return how_it_ended(true);
-    const bool in_time = wait_for_reply(recovery_time_max());
+    const bool in_time = wait_for_reply(time_max);
     const bool replied = in_time && desk_->state.load() == kReply;
     Outcome outcome = how_it_ended(in_time);
     if (replied)
@@ -252,40 +239,39 @@ Outcome Workers::recover_once(bool check, bool tell_written) {
                    {desk_->text, desk_->length},
                    desk_->written,
                    desk_->unavailable};
+    if (!goes_on_()) outcome = {.recovered = false, .text = "", .unavailable = true};
     if (outcome.recovered && desk_->change(kReply, kIdle)) return outcome;
     outcome.kind = kind_in(desk_->phase.load(), outcome.kind);
     dismiss();
     return outcome;
 }
 
-// It says when it begins with a recovery, which is three where it checks; one is its workload.
-Result<Workers::Reply> Workers::inside(const std::string& request, const Answer& answer) {
-    const auto time_max = 4 * recovery_time_max() + kPatience;
+Outcome Workers::recover_once(bool check, bool tell_written) {
+    if (!goes_on_()) return {.recovered = false, .text = "", .unavailable = true};
+    if (const auto hired = hire(Order::worker); !hired)
+        return {.recovered = false, .text = hired.error().message, .unavailable = true};
+    recoveries_ += check ? 3 : 1;
+    desk_->check = check;
+    desk_->tell_written = tell_written;
+    return request(Phase::first, recovery_time_max());
+}
+
+// The recording comes in parts, of which only the last is shorter than the desk.
+Result<std::string> Workers::record(Domain domain) {
     if (desk_->state.load() != kNobody) dismiss();
-    if (const auto hired = hire(Order::inside); !hired) return fail(hired.error());
-    desk_->put(request);
-    desk_->begin(Phase::inside);
-    if (!desk_->change(kIdle, kRequest)) return Reply{false, how_it_ended(true).text};
-    for (;;) {
-        const bool in_time = wait_for_reply(time_max);
-        if (!in_time || desk_->state.load() != kReply) {
-            const std::string how = in_time
-                                        ? how_it_ended(true).text
-                                        : words_of(Phase::inside) + std::string(" did not finish");
-            dismiss();
-            return Reply{false, how};
-        }
-        const std::string text(desk_->text, desk_->length);
-        if (!desk_->question) {
-            const bool done = desk_->recovered, unavailable = desk_->unavailable;
-            dismiss();
-            if (unavailable) return fail(Errc::io, text);
-            return Reply{done, text};
-        }
-        desk_->put(answer(text));
-        desk_->begin(Phase::inside);
-        desk_->change(kReply, kRequest);
+    if (const auto hired = hire(Order::recorder); !hired) return fail(hired.error());
+    desk_->domain = domain;
+    std::string recording;
+    for (size_t length = Desk::kTextMax; length == Desk::kTextMax;) {
+        const Outcome part = request(Phase::recorded, 4 * recovery_time_max() + kPatience);
+        if (part.unavailable) return fail(Errc::io, part.text);
+        if (!part.recovered)
+            return encoded({Event::Kind::problem, part.text, static_cast<uint64_t>(part.kind)});
+        recording += part.text;
+        length = part.text.size();
     }
+    dismiss();
+    return recording;
 }
 
 Outcome Workers::how_it_ended(bool in_time) const {

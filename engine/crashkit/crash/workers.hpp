@@ -4,7 +4,7 @@
 //
 // Workers are forked by a zygote: a copy of this process from before the workload began, which does
 // nothing else. So recovery never sees what the workload has open, mapped or locked. In place of a
-// worker it forks a process in which power fails inside of a recovery (inside.hpp).
+// worker it can fork a process that records one recovery.
 #pragma once
 
 #include <sys/stat.h>
@@ -13,7 +13,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <memory>
 #include <span>
 #include <string>
 #include <utility>
@@ -24,25 +23,12 @@ namespace cinnabar::crash {
 
 struct Desk;  // the memory that a worker shares with whoever asks it
 enum class Order : uint32_t;
-class Run;
+enum class Phase : uint32_t;
+class Recorder;
 
-// Runs the workload of the run, with the file of that path watched; gives what holds what was
-// recorded, which the run needs until its end.
-using WatchFile = std::function<std::shared_ptr<void>(const std::string& path, Run& run)>;
-
-// Has power fail inside of the recovery of the file where that happens in another process, as the
-// request says: the reply to it, or for a replay line the image. `lives` is to be called while it
-// goes on. Errors: invalid_argument (of a replay line), io.
-struct InsideRequest;
-using CrashElsewhere =
-    std::function<Result<std::string>(const InsideRequest& request, const Options& options,
-                                      const std::string& path, const std::function<void()>& lives)>;
-
-// What can be had of power failures inside of recoveries of files: nothing, or one of these.
-struct FileCrashes {
-    WatchFile watch = {};
-    CrashElsewhere elsewhere = {};
-};
+// Calls the function while the recorder gets what it does to the file of that path.
+using WatchFile =
+    std::function<void(const std::string& path, Recorder& recorder, const std::function<void()>&)>;
 
 // A recovery's digest, or what became of it instead.
 struct Outcome {
@@ -59,15 +45,16 @@ Outcome differs(ViolationKind kind, const std::string& first, const std::string&
 class Workers {
   public:
     // Forks the zygote. Aborts nothing and throws nothing: see start().
-    Workers(const Test& test, const Options& options, FileCrashes file_crashes)
-        : test_(test), options_(options), file_crashes_(std::move(file_crashes)) {}
+    Workers(const Test& test, const Options& options, WatchFile watch_file = {})
+        : test_(test), options_(options), watch_file_(std::move(watch_file)) {}
     Workers(const Workers&) = delete;
     Workers& operator=(const Workers&) = delete;
     ~Workers();
 
     // Errors: io.
     Result<void> start();
-    // The memory where the next image stands when recover is called. Of one size. Errors: io.
+    // The memory where the next image stands when recover is called. Errors: io, also for a
+    // second size.
     Result<std::span<std::byte>> image(size_t bytes);
     // With `check`: recovers what the recovery left too, and the image a second time.
     // What is not recovered is tried once more, by a new worker, before it counts.
@@ -76,22 +63,13 @@ class Workers {
     // outcome.
     Outcome confirm(const std::string& digest);
     uint64_t recoveries() const { return recoveries_; }
-    // Called before each recovery.
-    void on_recovery(std::function<void()> call) { on_recovery_ = std::move(call); }
+    // It is polled during recoveries. If it returns false, they are unavailable, without a text.
+    void go_on_while(std::function<bool()> goes_on) { goes_on_ = std::move(goes_on); }
 
-    // Somebody can see what a recovery stores, and where it makes that durable.
-    bool can_crash_recovery() const {
-        return test_.recover || file_crashes_.watch || crashes_elsewhere();
-    }
-    bool crashes_elsewhere() const { return file_crashes_.elsewhere != nullptr; }
-    // A process that does what the request says about the image (inside.hpp), and is gone then: its
-    // reply. What it asks meanwhile is answered. Errors: io (something is not to be had for it).
-    using Answer = std::function<std::string(const std::string& question)>;
-    struct Reply {
-        bool done = false;
-        std::string text;  // or where it is not done, what went wrong: it died, or does not end
-    };
-    Result<Reply> inside(const std::string& request, const Answer& answer);
+    bool can_record() const { return test_.recover || watch_file_; }
+    // The recording (events.hpp) of a recovery of the image by a new process. If that process
+    // dies or hangs, the recording has only that problem. Errors: io.
+    Result<std::string> record(Domain domain);
 
   private:
     Result<void> set_up();
@@ -102,6 +80,7 @@ class Workers {
     void kill_worker();
     void dismiss();
     Outcome recover_once(bool check, bool tell_written);
+    Outcome request(Phase phase, std::chrono::milliseconds time_max);
     bool wait_for_reply(std::chrono::milliseconds time_max);
     std::chrono::milliseconds recovery_time_max() const;
     bool wait_while(uint32_t state, std::chrono::milliseconds time_max);
@@ -109,8 +88,8 @@ class Workers {
 
     const Test& test_;
     const Options& options_;
-    const FileCrashes file_crashes_;
-    std::function<void()> on_recovery_;
+    const WatchFile watch_file_;
+    std::function<bool()> goes_on_ = [] { return true; };
     int image_ = -1;  // a memory file
     struct stat image_file_ = {};
     pid_t zygote_ = -1;

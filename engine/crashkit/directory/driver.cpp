@@ -15,8 +15,8 @@
 #include <filesystem>
 #include <memory>
 
+#include "crashkit/crash/fields.hpp"
 #include "crashkit/directory/failures.hpp"
-#include "crashkit/directory/fields.hpp"
 #include "crashkit/directory/paths.hpp"
 #include "crashkit/directory/recover/directory_image.hpp"
 #include "crashkit/directory/run.hpp"
@@ -24,7 +24,7 @@
 #include "crashkit/explain/image_file.hpp"
 #include "os/file.hpp"
 
-namespace cinnabar::crash::directory {
+namespace cinnabar::crash {
 
 void each_field(Violation& value, auto& each) {
     each(value.kind, value.what, value.crash_point, value.recovery_crash_point, value.where,
@@ -43,6 +43,10 @@ void each_field(Report& value, auto& each) {
          value.workload_end, value.seconds, value.images_per_s, value.rounds, value.failing_runs,
          value.accepted, value.unmatched);
 }
+
+}  // namespace cinnabar::crash
+
+namespace cinnabar::crash::directory {
 
 namespace {
 

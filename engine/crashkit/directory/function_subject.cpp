@@ -78,8 +78,8 @@ class FunctionSubject final : public directory::Subject {
 
     bool recovery_reads_output() const override { return false; }
 
-    directory::Verdict judge(directory::Ending ending, const std::string& said,
-                             std::string_view printed) override {
+    Verdict judge(directory::Ending ending, const std::string& said,
+                  std::string_view printed) override {
         if (ending.kind == directory::Ending::Kind::signalled)
             return {ViolationKind::crashed, std::string("recovery died: ") +
                                                 ::strsignal(ending.number) + " (signal " +

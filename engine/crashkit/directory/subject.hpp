@@ -6,18 +6,11 @@
 #include <string_view>
 
 #include "cinnabar/crash_directory.hpp"
+#include "crashkit/crash/findings.hpp"
 #include "crashkit/directory/record/tracer.hpp"
 #include "crashkit/sim/trace.hpp"
 
 namespace cinnabar::crash::directory {
-
-struct Verdict {
-    ViolationKind kind = ViolationKind::wrong;
-    std::string what;  // Empty if the image is recovered correctly.
-    // The recovery refused the image before any output. That is correct unless it accepts the data
-    // that the directory started with.
-    bool is_refusal = false;
-};
 
 // What one line of the workload's output means.
 struct OutputLine {

@@ -1,11 +1,9 @@
 #include "crashkit/explain/earlier.hpp"
 
 #include <algorithm>
-#include <filesystem>
+#include <vector>
 
-#include "crashkit/explain/image_file.hpp"
 #include "crashkit/explain/reduce.hpp"
-#include "crashkit/explain/violation.hpp"
 
 namespace cinnabar::explain {
 
@@ -16,6 +14,13 @@ std::string since_text(uint64_t crash_point, const std::string& begun, bool all_
     if (crash_point == 1) return point;
     return point + "; no earlier crash point fails this way" +
            (all_tried ? ", and all images there were tried" : ", among the images tried");
+}
+
+void Earlier::add(const Finding& finding, uint64_t crash_point) {
+    if (!finding.lost_store && !finding.surviving_store) return;
+    before = std::max(before, crash_point);
+    for (const Lines* own : {&finding.lost, &finding.survived})
+        for (const auto& [line, content] : *own) lines.insert(line);
 }
 
 void show_earlier(const std::set<uint64_t>& lines, const sim::PendingLines& pending,
@@ -35,45 +40,6 @@ void show_earlier(const std::set<uint64_t>& lines, const sim::PendingLines& pend
             reducer.put(all_survives, differ);
             if (!visit()) return;
         }
-    }
-}
-
-void remove_folders(const std::string& in, const std::string& beginning) {
-    std::error_code error;
-    std::vector<std::filesystem::path> found;
-    for (const auto& entry : std::filesystem::directory_iterator(in, error)) {
-        const std::string name = entry.path().filename();
-        if (name.starts_with(beginning) && name.size() == beginning.size() + 6 &&
-            entry.is_directory(error))
-            found.push_back(entry.path());
-    }
-    for (const auto& folder : found) std::filesystem::remove_all(folder, error);
-}
-
-void take_earlier(std::vector<crash::Violation>& violations,
-                  const std::vector<crash::Violation>& earlier, const std::string& image_folder,
-                  const std::string& page_folder,
-                  const std::function<void(size_t, size_t)>& taken) {
-    for (size_t i = 0; i < earlier.size(); ++i) {
-        crash::Violation one = earlier[i];
-        // What has no order is as good as any of its kind.
-        const auto same = std::ranges::find_if(violations, [&](const crash::Violation& other) {
-            return one.order.empty() ? other.kind == one.kind && other.recovery_crash_point == 0
-                                     : is_same_cause(one, other);
-        });
-        if (same != violations.end() && (one.order.empty() || same->crash_point <= one.crash_point))
-            continue;
-        const auto number = static_cast<size_t>(same - violations.begin());
-        move_file(one.image_file, image_folder, number, ".image");
-        move_file(one.page_file, page_folder, number, ".html");
-        if (same == violations.end()) {
-            violations.push_back(one);
-        } else {
-            one.images += same->images;
-            one.crash_points += same->crash_points;
-            *same = one;
-        }
-        taken(i, number);
     }
 }
 

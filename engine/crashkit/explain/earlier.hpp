@@ -8,9 +8,7 @@
 #include <functional>
 #include <set>
 #include <string>
-#include <vector>
 
-#include "cinnabar/crash.hpp"
 #include "crashkit/explain/finding.hpp"
 #include "crashkit/sim/image.hpp"
 
@@ -24,6 +22,9 @@ std::string since_text(uint64_t crash_point, const std::string& begun, bool all_
 struct Earlier {
     std::set<uint64_t> lines;
     uint64_t before = 0;
+
+    // A finding that blames no store adds nothing.
+    void add(const Finding& finding, uint64_t crash_point);
 };
 
 // Shows the images of a crash in which all that is pending survives, or nothing does, but for all
@@ -31,15 +32,5 @@ struct Earlier {
 // false.
 void show_earlier(const std::set<uint64_t>& lines, const sim::PendingLines& pending,
                   sim::Image& image, const std::function<bool()>& visit);
-
-// Removes what a run that was killed has left of its further ones: folders with such a name, behind
-// which mkdtemp has put six letters.
-void remove_folders(const std::string& in, const std::string& beginning);
-
-// Puts what such a run has found in the place of what is the same at a later crash point, with its
-// files; and adds what was not known. `taken(from, to)` is told of each number, which count from 0.
-void take_earlier(std::vector<crash::Violation>& violations,
-                  const std::vector<crash::Violation>& earlier, const std::string& image_folder,
-                  const std::string& page_folder, const std::function<void(size_t, size_t)>& taken);
 
 }  // namespace cinnabar::explain

@@ -142,7 +142,7 @@ Finding explain(const Failure& failure, crash::Violation& violation) {
         else
             violation.what = what;
     }
-    replay.build = build_of_program();
+    replay.build = failure.build;
     replay.workload = failure.workload;
     replay.crash_point = violation.crash_point;
     replay.set_lines(failure.pending, lines);
@@ -222,7 +222,17 @@ std::string behind_the_line(const crash::Violation& violation) {
     return ", because that comes after the output: make the data durable before printing";
 }
 
+std::string text_of_absence(bool all_tried) {
+    return all_tried ? " this violation is gone"
+                     : " this violation is not found among the images tried";
+}
+
 }  // namespace
+
+std::string text_of_success(bool all_tried, const std::string& other) {
+    if (!other.empty()) return text_of_absence(all_tried) + ", but another is found: " + other;
+    return all_tried ? " no violation is found" : " no violation is found among the images tried";
+}
 
 std::string outcome_of(const Fix& fix, Domain domain, const crash::Violation& violation,
                        const Tried& tried, std::span<const crash::Violation> known) {
@@ -236,42 +246,17 @@ std::string outcome_of(const Fix& fix, Domain domain, const crash::Violation& vi
         return with + " the workload took a different path when it was run again";
     const bool same_values = tried.same_values >= violation.crash_point;
     with += same_values ? "" : ", and different values stored this time,";
-    if (left.empty())
-        return with + " no violation is found" + (tried.all_tried ? "" : " among the images tried");
+    if (left.empty()) return with + text_of_success(tried.all_tried, "");
     const auto is_new = [&](const crash::Violation& one) {
         return std::ranges::none_of(known,
                                     [&](const auto& other) { return is_same_cause(one, other); });
     };
     const auto other = std::ranges::find_if(left, is_new);
-    with += tried.all_tried ? " this violation is gone"
-                            : " this violation is not found among the images tried";
-    if (other == left.end()) return with + ", and the remaining ones also occur without the fix";
-    return with + (tried.all_tried ? ", but another is found: " : ", but another is found: ") +
-           (other->order.empty() ? other->what : other->order);
-}
-
-void try_fixes(const std::map<size_t, Fix>& fixes, uint64_t fixes_max, Domain domain,
-               const RunAgain& run_again, std::vector<crash::Violation>& violations) {
-    using Key = std::pair<std::string, std::set<uint64_t>>;
-    std::map<Key, std::set<uint64_t>> own_lines;
-    for (const auto& [number, fix] : fixes)
-        own_lines[{fix.where, fix.lines_after}].insert(fix.own_lines.begin(), fix.own_lines.end());
-    std::map<Key, Result<Tried>> tried;
-    for (const auto& [number, fix] : fixes) {
-        const Key key(fix.where, fix.lines_after);
-        auto known = tried.find(key);
-        if (known == tried.end() && tried.size() < fixes_max)
-            known =
-                tried
-                    .emplace(key, run_again({fix.where, fix.lines_after, own_lines[key], fix.text}))
-                    .first;
-        if (known == tried.end()) continue;
-        const Result<Tried>& run = known->second;
-        violations[number].fix =
-            run ? outcome_of(fix, domain, violations[number], *run, violations)
-                : "with " + text_of(fix, domain) +
-                      " the workload cannot be run again: " + run.error().message;
-    }
+    if (other == left.end())
+        return with + text_of_absence(tried.all_tried) +
+               ", and the remaining ones also occur without the fix";
+    return with +
+           text_of_success(tried.all_tried, other->order.empty() ? other->what : other->order);
 }
 
 Result<Replay> read_replay(std::string_view line) {
@@ -282,10 +267,14 @@ Result<Replay> read_replay(std::string_view line) {
 
 Result<Replay> parse_replay(std::string_view line) {
     auto replay = read_replay(line);
-    if (replay && replay->build != build_of_program())
-        return invalid("the replay token '" + replay->text() +
-                       "' is from a different build of the program");
-    return replay;
+    if (!replay) return replay;
+    return check_build(*replay, build_of_program()).map([&] { return *replay; });
+}
+
+Result<void> check_build(const Replay& replay, uint32_t build) {
+    if (replay.build == build) return {};
+    return invalid("the replay token '" + replay.text() +
+                   "' is from a different build of the program");
 }
 
 Result<void> put_replayed(const Replay& replay, uint32_t workload, std::span<const std::byte> live,

@@ -5,7 +5,6 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <span>
 #include <string>
 #include <string_view>
@@ -40,6 +39,7 @@ struct Failure {
     std::function<std::string()> why_none_helps = {};
     // Set by a directory test, instead of `name`.
     Describe describe = {};
+    uint32_t build = build_of_program();  // of the program that has stored
 };
 
 // Fills in what, lost, survived, order, replay of a violation whose kind, crash point and place are
@@ -72,21 +72,19 @@ struct Tried {
 // Fills in up to where the two runs did the same.
 void compare(const Trail& first, const Trail& again, Tried& tried);
 
+// The end of a sentence on a fix with which a violation is not found. `other` is another failure
+// that is found then, or nothing.
+std::string text_of_success(bool all_tried, const std::string& other);
+
 // What became of the violation where the fix was tried; `known` are those that were found without.
 std::string outcome_of(const Fix& fix, Domain domain, const crash::Violation& violation,
                        const Tried& tried, std::span<const crash::Violation> known = {});
-
-// Of the violations that have such a number tries the fix, and says in each what came of it; so
-// many different fixes at most. `run_again` makes the run once more with it, from where it began,
-// and gives what that finds. Errors of it: the run cannot be made, or does not come to that call.
-using RunAgain = std::function<Result<Tried>(const Fix&)>;
-void try_fixes(const std::map<size_t, Fix>& fixes, uint64_t fixes_max, Domain domain,
-               const RunAgain& run_again, std::vector<crash::Violation>& violations);
 
 // A replay line of whatever program. Errors: invalid_argument (it is none).
 Result<Replay> read_replay(std::string_view line);
 // One of this program. Errors: also where it is of another build.
 Result<Replay> parse_replay(std::string_view line);
+Result<void> check_build(const Replay& replay, uint32_t build);
 
 // Puts the image that the replay line names, at its crash point. Errors: invalid_argument (it is of
 // another workload; the workload stores other values now).

@@ -25,10 +25,6 @@ struct Description {
 };
 using Describe = std::function<Description(const sim::Unit& unit, size_t word)>;
 
-// Lines as words, from one process to another: "1 5 9", and the reverse.
-std::string words_of_lines(const std::set<uint64_t>& lines);
-std::set<uint64_t> lines_of_words(const std::string& words);
-
 // A flush and a fence (or a sync) that are not there, tried in their place: behind the stores of
 // one call. Of what one call has stored or noticed, these lines come after it. Where not all images
 // can be tried, those are tried first that the violation's own lines make, the fewest.
@@ -36,7 +32,6 @@ struct Fix {
     std::string where;
     std::set<uint64_t> lines_after = {};
     std::set<uint64_t> own_lines = {};
-    std::string text = {};  // If set, it replaces the wording of text_of.
 };
 
 // The row of one file or directory on the page of a directory test.

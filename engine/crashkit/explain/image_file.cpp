@@ -54,15 +54,6 @@ Result<void> write_image(const std::string& path, std::span<const std::byte> ima
     return {};
 }
 
-void move_file(std::string& path, const std::string& folder, size_t number, const char* ending) {
-    if (path.empty()) return;
-    const std::string to = folder + "/violation-" + std::to_string(number + 1) + ending;
-    std::error_code error;
-    std::filesystem::rename(path, to, error);
-    if (error) std::filesystem::copy_file(path, to, error);
-    path = error ? "" : to;
-}
-
 void remove_violations(const std::string& folder, const std::string& ending) {
     if (folder.empty()) return;
     std::error_code ignored;

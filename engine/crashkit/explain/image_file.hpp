@@ -12,9 +12,6 @@ namespace cinnabar::explain {
 
 // Errors: io (there is no file, or a part of it).
 Result<void> write_image(const std::string& path, std::span<const std::byte> image);
-// Moves a file of a violation to where that of the number stands, which counts from 0: the path is
-// then that one, or none.
-void move_file(std::string& path, const std::string& folder, size_t number, const char* ending);
 // Whether the name is "violation-", a number and the ending.
 bool is_of_violation(std::string_view name, std::string_view ending);
 // What an earlier run has left of its violations: "violation-1.image" and so on.

@@ -6,8 +6,6 @@
 #include <cctype>
 #include <cinttypes>
 #include <cstdio>
-#include <fstream>
-#include <iterator>
 #include <map>
 #include <set>
 #include <string_view>
@@ -26,7 +24,6 @@ using sim::Trace;
 
 constexpr size_t kEventsMax = 120;     // on the page
 constexpr size_t kLanesForStory = 12;  // with durable lines that were stored to before
-constexpr std::string_view kBehindTheFix = "<dt>Images";
 constexpr int kLeft = 190, kTop = 64, kLaneHeight = 30, kBarHeight = 14, kCell = 18;
 constexpr int kDiamond = 76;  // so far before the lane
 
@@ -554,22 +551,6 @@ Result<void> write_page(const std::string& path, const std::string& page) {
     const bool whole = std::fwrite(page.data(), 1, page.size(), file) == page.size();
     if (std::fclose(file) != 0 || !whole) return fail(cannot_be_written(path));
     return {};
-}
-
-Result<void> complete_page(const std::string& path, const crash::Violation& violation,
-                           const std::string& command) {
-    std::ifstream file(path, std::ios::binary);
-    std::string page{std::istreambuf_iterator<char>(file), std::istreambuf_iterator<char>()};
-    const size_t behind = page.find(kBehindTheFix);
-    const std::string line = row("Replay", violation.replay, true);
-    const size_t replay = page.rfind(line);
-    if (behind == page.npos || replay == page.npos)
-        return fail(Errc::io, "'" + path + "' is not a violation page");
-    page.replace(replay, line.size(), row("Replay", command, true));
-    page.replace(behind, page.find('\n', behind) + 1 - behind,
-                 row("Images", images_text(violation)));
-    page.insert(behind, row("Fix tried", violation.fix));
-    return write_page(path, page);
 }
 
 }  // namespace cinnabar::explain

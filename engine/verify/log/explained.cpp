@@ -119,17 +119,8 @@ class Explainer {
     Place place_;
 };
 
-// What such a run looks at beside.
-explain::Earlier earlier_than(const Explainer& one) {
-    explain::Earlier earlier;
-    earlier.before = one.violation.crash_point;
-    for (const auto* lines : {&one.finding.lost, &one.finding.survived})
-        for (const auto& [line, content] : *lines) earlier.lines.insert(line);
-    return earlier;
-}
-
-// What such a run came to, if that is the same at an earlier crash point, with fewer operations
-// begun.
+// What a run that looks at earlier crash points came to, if that is the same at an earlier crash
+// point, with fewer operations begun.
 std::optional<Outcome> look_earlier(const ScenarioRun& run, const Explainer& one) {
     if (!one.finding.lost_store && !one.finding.surviving_store) return std::nullopt;
     const Outcome outcome = run_forked({}, [&](Outcome& its_own) { run_broken(run, its_own); });
@@ -197,7 +188,7 @@ void explain_one(const Unexplained& one, const os::Channel& parent) {
     };
     tell();
     explain_it();
-    run.earlier = earlier_than(*explainer);
+    run.earlier.emplace().add(explainer->finding, explainer->violation.crash_point);
     if (const auto outcome = look_earlier(run, *explainer)) {
         explainer.emplace(run, *outcome);
         explain_it();

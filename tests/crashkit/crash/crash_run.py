@@ -58,15 +58,9 @@ class CrashRun(unittest.TestCase):
         """A command that says much of what is wrong: some 24 KiB of JSON."""
         script = os.path.join(self.images, "check.sh")
         with open(script, "w", encoding="utf-8") as file:
-            file.write(f"touch {self.images}/once\n{LEDGER} check right $1 && exit\n"
+            file.write(f"{LEDGER} check right $1 && exit\n"
                        "printf %04000d 0 | tr 0 '\\001'; exit 1\n")
         return "sh " + script
-
-    def hanging(self):
-        """A workload that does not end when it is run again, nor does what it starts."""
-        return ["sh", "-c", f"{LEDGER} write {self.file} no_flush_last; test -e "
-                f"{self.images}/once && {{ sleep 100 & echo $! > {self.images}/pid; wait; }}; "
-                f"touch {self.images}/once"]
 
     def wait_until(self, true):
         end = time.monotonic() + 50

@@ -2,6 +2,7 @@
 import json
 import os
 import re
+import resource
 import signal
 import subprocess
 import time
@@ -11,36 +12,16 @@ from crash_run import CrashRun, IO, LEDGER, OK, PROGRAM, REDO, USAGE, VIOLATION
 
 
 class End(CrashRun):
-    def assert_told_once(self, text):
-        """Each of the two violations of a count before its entry."""
-        self.assertEqual(text.count("violation (wrong): not written: entry 1\n"), 2)
-        self.assertEqual(len(set(re.findall("  replay: .*\n", text))), 2)
-        self.assertEqual(text.count("  replay: "), 2)
-
     def test_a_folder_that_is_full(self):
-        """In the place of a disk: no file may be larger than 16 KiB, as the ledger is."""
-        limit = "{ trap '' XFSZ; ulimit -f 32; }"
-        write = f"{LEDGER} write {self.file} count_first"
-        check = self.long_check()
-        whole = "report.json' was not written completely: is the file system full?"
-        done = self.run_crash(IO, ["sh", "-c", f"{limit}; {write}"], check, images=2)
-        self.assertIn(f"'{self.images}/cinnabar-run/{whole}", done.stderr)
-        self.assert_told_once(done.stderr)
-        os.remove(self.file)
-        os.remove(self.images + "/once")
-        again = f"test -e {self.images}/once && {limit}; {write}"
-        done = self.run_crash(VIOLATION, ["sh", "-c", again], check, images=2)
-        self.assertRegex(done.stdout, "  fix tried: .* cannot be run again: '" + self.images +
-                         r"/cinnabar-again\.\w+/cinnabar-run/" + whole.replace("?", r"\?"))
-        self.assertEqual(self.folders(), [])
-
-    def test_a_workload_that_does_not_end_again(self):
-        done = self.run_crash(VIOLATION, self.hanging(), f"{LEDGER} check right")
-        self.assertRegex(done.stdout,
-                         r"  fix tried: .* cannot be run again: the workload did not finish "
-                         r"within \d+ s, "
-                         r"excluding recoveries\n")
-        self.assert_sleep_ends()
+        """In place of a disk, a limit on the size of files cuts the recording short."""
+        with open(self.file, "wb") as file:
+            file.truncate(16384)
+        for how in "right", "count_first", "count_first+dies":
+            write = f"trap '' XFSZ; ulimit -f 1; {LEDGER} write {self.file} {how}"
+            done = self.run_crash(IO, ["sh", "-c", write], f"{LEDGER} check right")
+            self.assertIn(f"'{self.images}/cinnabar-run/recording' was not written completely: is "
+                          "the file system full?", done.stderr)
+            self.assertEqual(done.stdout, "")
 
     def interrupted(self, by, workload, command, *options):
         """The signal comes once somebody has written his number into "pid"; and what was said.
@@ -60,41 +41,34 @@ class End(CrashRun):
                 self.assertFalse(os.path.exists(f"/proc/{number}"), "it has ended before")
         os.remove(pid)
         self.assertEqual(self.folders(), [])
-        for name in "held_back", "so_far.json.next":
-            self.assertFalse(os.path.exists(f"{self.images}/cinnabar-run/{name}"))
+        self.assertFalse(os.path.exists(f"{self.images}/cinnabar-run/recording"))
         return said
 
-    def test_interrupted(self):
-        """In each phase; and what was found by then is told."""
-        told = "interrupted by a signal "
+    def test_an_interrupted_workload(self):
+        sleeps = f"setsid sleep 100 & echo $! > {self.images}/pid; wait"
+        write = ["sh", "-c", f"{LEDGER} write {self.file} right; {sleeps}"]
+        out, said = self.interrupted(signal.SIGTERM, write, f"{LEDGER} check right")
+        self.assertEqual(out, "")
+        self.assertIn("interrupted by a signal (Terminated), and there is no report", said)
+
+    def test_an_interrupted_search(self):
+        """It reports what it has found. The signal comes during the nth recovery, which is one of
+        the search, of a reduction, or of a fix."""
+        count = self.images + "/count"
         sleeps = f"{{ setsid sleep 100 & echo $! > {self.images}/pid; wait; }}"
-        for by in signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGQUIT:
-            out, _ = self.interrupted(by, ["sh", "-c", f"{LEDGER} write {self.file} count_first; "
-                                           + sleeps], f"{LEDGER} check right")
-            self.assertIn("violation (wrong): not written: entry 1\n", out)
-            self.assertIn(f" violations, and {told}({signal.strsignal(by)})", out)
+        write = [LEDGER, "write", self.file, "no_flush_last"]
+        check = f"echo >> {count}; test $(wc -l < {count}) != %d || {sleeps}; {LEDGER} check right"
+        self.run_crash(VIOLATION, write, check % 0, "--fixes", "0")
+        with open(count, encoding="utf-8") as file:
+            before_fix = len(file.readlines())
+        for by, nth in ((signal.SIGTERM, 2), (signal.SIGINT, before_fix - 3),
+                        (signal.SIGHUP, before_fix + 5), (signal.SIGQUIT, before_fix + 6)):
             os.remove(self.file)
-        # A recovery command is running, of an image or of what is to be held back.
-        once = f"test ! -e {self.images}/once || {sleeps}; touch {self.images}/once;"
-        self.interrupted(signal.SIGTERM, [LEDGER, "write", self.file, "right"],
-                         once + f"{LEDGER} check right")
-        os.remove(self.file)
-        once = f"test ! -e {self.images}/cinnabar-run/held_back || {sleeps}; "
-        self.interrupted(signal.SIGTERM, [LEDGER, "write", self.file, "no_flush_last"],
-                         once + f"{LEDGER} check right")
-        os.remove(self.file)
-
-    def test_a_further_run_that_is_interrupted(self):
-        """The workload ends too, and the first one's report is told."""
-        out, _ = self.interrupted(signal.SIGTERM, self.hanging(), f"{LEDGER} check right")
-        self.assertIn(" cannot be run again: interrupted by a signal (Terminated)\n", out)
-
-    def test_what_a_command_that_was_killed_has_left(self):
-        """Goes at the next start; other folders do not."""
-        for name in "cinnabar-again.123456", "again.backup":
-            os.mkdir(f"{self.images}/{name}")
-        self.ledger(OK)
-        self.assertEqual(self.folders(), ["again.backup"])
+            os.remove(count)
+            out, _ = self.interrupted(by, write, check % nth, "--images", "15", "--random", "3")
+            self.assertIn(f" interrupted by a signal ({signal.strsignal(by)})", out)
+            self.assertEqual("violation (wrong): acknowledged and lost" in out, nth > 2, out)
+            self.assertEqual(" the search was interrupted\n" in out, nth > before_fix, out)
 
     def test_a_replay_that_is_interrupted(self):
         done = self.ledger(VIOLATION, "count_first", "right", "--json", "-", "--fixes", "0")
@@ -167,7 +141,7 @@ class End(CrashRun):
         words = ["crash", "run", "--file", self.file, "--image-dir", self.images, "--recover-cmd",
                  f"{LEDGER} check right", "--", LEDGER, "write", self.file, "hangs"]
         with subprocess.Popen([PROGRAM, *words], stderr=subprocess.PIPE) as run:
-            self.wait_until(lambda: os.path.exists(self.images + "/cinnabar-run/so_far.json"))
+            self.wait_until(lambda: os.path.exists(self.images + "/cinnabar-run/recording"))
             time.sleep(0.5)
             self.assertTrue(self.processes(self.file))
             run.kill()
@@ -188,17 +162,6 @@ class End(CrashRun):
     def test_a_child_that_stores_too(self):
         self.assertIn("remark: a process that the workload forked after mapping the file",
                       self.ledger(OK, "child_stores").stdout)
-
-    def test_a_program_that_becomes_another(self):
-        """Who was to recover images for the first one ends; the shell has the second one's."""
-        script = os.path.join(self.images, "children.sh")
-        with open(script, "w", encoding="utf-8") as file:
-            file.write("sleep 2.5\nfor child in $(cat /proc/$$/task/$$/children); do\n"
-                       f"grep ^State /proc/$child/status; done > {self.images}/states\n")
-        self.run_crash(IO, ["sh", "-c", f"exec env X=1 sh {script}"], "true")
-        with open(self.images + "/states", encoding="utf-8") as file:
-            alive = [state for state in file if "zombie" not in state]
-        self.assertEqual(len(alive), 1, alive)
 
     def test_a_workload_that_signals_its_group(self):
         """Which is not ours."""
@@ -239,7 +202,7 @@ class End(CrashRun):
             self.assertEqual((report["crash_points"], report["workload_end"]), (7, ""))
             with open(self.images + "/cinnabar-run/acknowledged", encoding="utf-8") as file:
                 self.assertEqual(len(file.readlines()), 6)
-            self.assertIn("  fix tried: ", done.stdout, "and it has ended when it runs again")
+            self.assertIn("  fix tried: ", done.stdout)
             os.remove(self.file)
         done = self.run_crash(VIOLATION, ["sh", "-c", f"{write}+dies &"], check)
         self.assertIn("the process that maps the file died or called _exit", done.stdout)
@@ -283,8 +246,9 @@ class End(CrashRun):
         """Is neither a violation nor misuse."""
         with open(self.file, "wb") as file:
             file.truncate(16384)
-        write = f"{{ trap '' XFSZ; ulimit -f 16; }}; {LEDGER} write {self.file} count_first"
-        done = self.run_crash(IO, ["sh", "-c", write], "true")
+        limit = (8192, 8192)
+        done = self.run_crash(IO, [LEDGER, "write", self.file, "count_first"], "true",
+                              preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, limit))
         self.assertEqual(done.stderr, "cinnabar: cannot map memory for images: File too large\n")
 
     def test_workloads_that_end_badly(self):
@@ -317,7 +281,7 @@ class End(CrashRun):
                 done = self.run_crash(VIOLATION, workload, f"{LEDGER} check right", "--json",
                                       self.images + "/j", "--page", self.images)
                 self.assertIn("violation (wrong): not written: entry 1\n", done.stdout)
-                self.assertIn("no fix is tried: the workload did not finish", done.stderr)
+                self.assertIn("  fix tried: ", done.stdout)
                 with open(self.images + "/j", encoding="utf-8") as file:
                     report = json.load(file)
                 self.assertIn(end if workload is words else "the process that maps the file died",
@@ -331,8 +295,8 @@ class End(CrashRun):
 
     def test_a_workload_that_hangs(self):
         """What was found is told; and all that it has started ends with it."""
-        end = "the workload did not finish within 1 s, excluding recoveries " \
-              "(--workload-seconds); its stores since the last crash point were not tested"
+        end = "the workload did not finish within 1 s (--workload-seconds); " \
+              "its stores since the last crash point were not tested"
         done = self.run_crash(VIOLATION, [LEDGER, "write", self.file, "count_first+hangs"],
                               f"{LEDGER} check right", "--workload-seconds", "1")
         self.assertIn("violation (wrong): not written: entry 1\n", done.stdout)
@@ -345,41 +309,6 @@ class End(CrashRun):
         self.assert_sleep_ends()
         done = self.run_crash(IO, ["sleep", "100"], "true", "--workload-seconds", "1")
         self.assertIn("(--workload-seconds), and there is no report", done.stderr)
-
-    def test_a_workload_that_dies_amidst_a_recovery(self):
-        """Whoever started it hangs, and has not waited for it."""
-        write = f"{LEDGER} write {self.file} right & echo $! > {self.images}/pid; exec sleep 100"
-        done = self.run_crash(IO, ["sh", "-c", write], f"kill -9 $(cat {self.images}/pid)",
-                              "--workload-seconds", "1")
-        self.assertRegex(done.stdout, "^1 crash point, 0 images of 4 possible; not tried: 4\nno "
-                         "violation, but the workload did not finish within 1 s.*; its last crash "
-                         "point was only partly tested\n$")
-        # What the recovery has left behind ends with it, and nothing waits for that.
-        os.remove(self.file)
-        write = f"echo $$ > {self.images}/pid; exec {LEDGER} write {self.file} right"
-        done = self.run_crash(IO, ["sh", "-c", write],
-                              f"sleep 100 & kill -9 $(cat {self.images}/pid)")
-        self.assertIn("the workload died: Killed", done.stdout)
-
-    def test_a_workload_that_hangs_or_dies_in_a_full_folder(self):
-        """What was found is told at once then; and the time ends it all the same."""
-        for how in "hangs", "dies":
-            write = (f"{{ trap '' XFSZ; ulimit -f 32; }}; exec {LEDGER} write {self.file} "
-                     f"count_first+{how}")
-            seconds = "2" if how == "hangs" else "600"
-            done = self.run_crash(IO, ["sh", "-c", write], self.long_check(), "--fixes", "0",
-                                  "--workload-seconds", seconds, images=2)
-            self.assert_told_once(done.stderr)
-            self.assertIn("did not finish within" if how == "hangs" else "died: Killed",
-                          done.stdout)
-            self.assertIn("; later results could not be saved because the image directory is "
-                          "full: only the violations are reported, on standard error", done.stdout)
-            os.remove(self.file)
-        # Where there was room for the first one.
-        write = write.replace("32", "64")
-        done = self.run_crash(VIOLATION, ["sh", "-c", write], self.long_check(), images=2)
-        self.assertEqual(done.stdout.count("violation (wrong): not written: entry 1\n"), 1)
-        self.assert_told_once(done.stdout + done.stderr)
 
     def test_who_was_there_before_is_not_killed(self):
         words = [PROGRAM, "crash", "run", "--file", self.file, "--image-dir", self.images,
@@ -396,7 +325,8 @@ class End(CrashRun):
         self.assertGreater(time.monotonic() - begun, 2)
 
     def test_interrupted_inside_of_a_recovery(self):
-        hangs = f"case $1 in *inside*) setsid sleep 100 & echo $! > {self.images}/pid; wait;; esac"
+        hangs = f"case $LD_PRELOAD in *crash*) setsid sleep 100 & echo $! > {self.images}/pid; " \
+                "wait;; esac"
         self.interrupted(signal.SIGTERM, [REDO, "write", self.file, "right"],
                          f"f() {{ {hangs}; {REDO} check right $1; }}; f")
 

@@ -64,10 +64,9 @@ class Recovery(CrashRun):
                           done.stderr)
             self.assertEqual(done.stdout, "", "nothing was judged")
             os.remove(self.file)
-        # Of images alone that fail, with calls to blame: nothing is tried even so.
-        self.assertNotIn("rerunning the workload", self.run_crash(
-            USAGE, [LEDGER, "write", self.file, "no_flush_last"],
-            f"f() {{ {LEDGER} check right $1 || exit 127; }}; f").stderr)
+        # Only for the images that fail.
+        self.run_crash(USAGE, [LEDGER, "write", self.file, "no_flush_last"],
+                       f"f() {{ {LEDGER} check right $1 || exit 127; }}; f")
 
     def redo(self, code, command, *options, **how):
         done = self.run_crash(code, [REDO, "write", self.file, "right"], command, *options, **how)
@@ -93,6 +92,7 @@ class Recovery(CrashRun):
         self.assertRegex(done.stdout, r"\n  order: the data stored before pmem_persist by \S+ "
                          r"\(offset 192\) must be durable before the data stored before "
                          r"pmem_persist by \S+ \(offset 64\), which is called first\n")
+        self.assertIn("\n  fix tried: with a flush and a fence ", done.stdout)
         with open(self.images + "/j", encoding="utf-8") as file:
             violations = json.load(file)["violations"]
         for number, violation in enumerate(violations, 1):
@@ -149,7 +149,7 @@ class Recovery(CrashRun):
                          "no crash was injected into recovery: it stores to its image "
                          "but never makes the stores durable")
         self.assertEqual(remarks(f"{REDO} check leaves"),
-                         no_further + "the recovery command called _exit, or died")
+                         no_further + "the recovery command called _exit, died or hung")
         twice = f"f() {{ {REDO} check stores $1 </dev/null; {REDO} check stores $1; }}; f"
         self.assertEqual(remarks(twice), no_further + "two programs of the recovery command "
                          "store to the image, and only one is traced")

@@ -104,14 +104,12 @@ class Run(CrashRun):
         done = self.ledger(VIOLATION, "no_flush_last", "right", "--page", self.images)
         fix = "with a flush and a fence before pmem_drain by ledger"
         self.assertRegex(done.stdout, f"  fix tried: {fix}\\S+ no violation is found\n")
-        self.assertEqual(done.stderr.count(f"rerunning the workload {fix}"), 1)
         with open(os.path.join(self.images, "violation-1.html"), encoding="utf-8") as file:
             self.assertIn(f"<dt>Fix tried</dt><dd>{fix}", file.read())
         self.assertEqual(self.folders(), [])
         os.remove(self.file)
         done = self.ledger(VIOLATION, "no_flush_last", "right", "--fixes", "0")
         self.assertNotIn("  fix tried: ", done.stdout)
-        self.assertNotIn("rerunning", done.stderr)
 
     def test_the_earliest_crash_point(self):
         """Where the budget has left out what fails, the violation's own lines are tried there."""
@@ -121,11 +119,10 @@ class Run(CrashRun):
             os.remove(self.file)
             report = json.loads(done.stdout)
             self.assertEqual(len(report["violations"]), 1, report)
-            return report["violations"][0], done.stderr
-        late = first("--fixes", "0")[0]
+            return report["violations"][0]
+        late = first("--fixes", "0")
         self.assertEqual((late["crash_point"], late["fix"]), (2, ""))
-        early, said = first()
-        self.assertIn("to look for this violation at earlier crash points", said)
+        early = first()
         self.assertEqual((early["crash_point"], early["order"]), (1, late["order"]))
         self.assertEqual(early["since"], "crash point 1, the first")
         self.assertTrue(early["fix"].endswith(" between the two no violation is found among the "
@@ -150,34 +147,20 @@ class Run(CrashRun):
         fixes = [one["fix"] for one in json.loads(done.stdout)["violations"]]
         self.assertEqual(fixes[0], "", "no fence brings that order about")
         self.assertRegex(fixes[1], r"ledger\S+ the violation remains$")
-        self.assertEqual(done.stderr.count("rerunning the workload"), 1, "one call, one run")
 
-    def test_a_fix_that_cannot_be_tried(self):
-        """Says why, and not that it mends anything."""
-        once = f"{LEDGER} write {self.file} no_flush_last; test ! -e {self.images}/once || exit 5"
-        check = f"touch {self.images}/once; {LIGHT} check right"
-        done = self.run_crash(VIOLATION, ["sh", "-c", once], check)
-        self.assertIn("cannot be run again: the workload exited with code 5", done.stdout)
-        os.remove(self.file)
-        otherwise = f"test -e {self.images}/twice && how=right || how=no_flush_last; touch " \
-                    f"{self.images}/twice; {LEDGER} write {self.file} $how"
-        done = self.run_crash(VIOLATION, ["sh", "-c", otherwise], f"{LIGHT} check right")
-        self.assertIn("cannot be run again: the workload does not reach that call", done.stdout)
-        os.remove(self.file)
-        blocked = f"cd {self.images}/cinnabar-again.* && mkdir cinnabar-image; " \
-                  f"{LEDGER} write {self.file} no_flush_last"
-        done = self.run_crash(VIOLATION, ["sh", "-c", blocked], f"{LIGHT} check right")
-        self.assertRegex(done.stdout,
-                         "  fix tried: .* cannot be run again: cannot create the image file " +
-                         self.images + r"/cinnabar-again\.\w+/cinnabar-image: ")
-        os.remove(self.file)
+    def test_a_fix_needs_no_second_run(self):
+        """This workload could not be repeated: its input is used up, and its folder not empty."""
         folder = os.path.join(os.path.dirname(self.file), "pool")
         os.mkdir(folder)
+        write = f"echo ran >> {self.file}; exec {LEDGER} write {folder}/ledger as_told"
         done = self.run_words("--file", folder, "--image-dir", self.images, "--recover-cmd",
-                              f"{LIGHT} check right", "--", LEDGER, "write", folder + "/ledger",
-                              "no_flush_last")
-        self.assertEqual(done.returncode, VIOLATION)
-        self.assertIn(f"cannot be run again: cannot restore '{folder}'", done.stdout)
+                              f"{LIGHT} check right", "--", "sh", "-c", write, input="go")
+        self.assertEqual(done.returncode, VIOLATION, done.stderr)
+        self.assertRegex(done.stdout,
+                         "  fix tried: with a flush and a fence .* no violation is found\n")
+        with open(self.file, encoding="utf-8") as file:
+            self.assertEqual(file.read(), "ran\n")
+        self.assertFalse(os.path.exists(self.images + "/cinnabar-run/recording"))
 
     def test_a_folder_that_nobody_may_look_into(self):
         """Beside the file. Nobody is who runs this, as root may look anywhere."""
@@ -201,43 +184,6 @@ class Run(CrashRun):
         """Where the budget leaves out what fails with the fix."""
         done = self.ledger(VIOLATION, "before_others", "before_others")
         self.assertRegex(done.stdout, "  order: .*\n  fix tried: .* the violation remains\n")
-
-    def test_a_workload_that_goes_elsewhere(self):
-        """Its input is used up, if it is no file; or it prints less. That mends nothing."""
-        told = [LEDGER, "write", self.file, "as_told"]
-        check = f"{LIGHT} check right"
-        done = self.run_crash(VIOLATION, told, check, input="go")
-        elsewhere = " the workload took a different path when it was run again\n"
-        self.assertRegex(done.stdout, "  fix tried: with a flush and a fence .*" + elsewhere)
-        os.remove(self.file)
-        word = os.path.join(self.images, "word")
-        with open(word, "w", encoding="utf-8") as file:
-            file.write("go")
-        with open(word, encoding="utf-8") as file:
-            done = self.run_crash(VIOLATION, told, check, stdin=file)
-        self.assertRegex(done.stdout,
-                         "  fix tried: with a flush and a fence .* no violation is found\n")
-        os.remove(self.file)
-        once = f"{LEDGER} write {self.file} no_flush_last; test -e {self.images}/once || echo " \
-               f"all; touch {self.images}/once"
-        done = self.run_crash(VIOLATION, ["sh", "-c", once], check)
-        self.assertIn(elsewhere, done.stdout)
-
-    def test_a_workload_that_goes_elsewhere_by_as_many_steps(self):
-        """To other lines, which says nothing of a fix; or with other values, which is said."""
-        def tried(how):
-            write = f"how=no_flush_last; test -e {self.images}/once && how=$how+{how}; " \
-                    f"touch {self.images}/once; {LEDGER} write {self.file} $how"
-            done = self.run_crash(VIOLATION, ["sh", "-c", write], f"{LIGHT} check right")
-            os.remove(self.file)
-            os.remove(self.images + "/once")
-            return done.stdout.split("  fix tried: ")[1].split("\n")[0]
-        fix = r"^with a flush and a fence before pmem_drain by ledger\+\w+"
-        self.assertRegex(tried("backwards"),
-                         fix + " the workload took a different path when it was run again$")
-        self.assertRegex(tried("other_words"),
-                         fix + ", and different values stored this time, no violation is found$")
-        self.assertRegex(tried("right"), fix + " no violation is found$")
 
     def test_a_replay_of_what_a_shell_starts(self):
         """The shell is another program than that of the line, which maps the file."""
@@ -266,7 +212,7 @@ class Run(CrashRun):
         done = self.run_crash(IO, [LEDGER, "write", self.file, "count_first"], "true", "--replay",
                               line, "--image", self.images + "/image", restore_signals=False,
                               preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (0, 0)))
-        self.assertIn("refused.txt' was not written completely: is the file system full?",
+        self.assertIn("recording' was not written completely: is the file system full?",
                       done.stderr)
 
     def test_each_violation_names_its_files(self):
@@ -505,7 +451,6 @@ class Run(CrashRun):
         more = f"{LEDGER} write {self.file} no_flush_last+talks"
         done = self.run_crash(VIOLATION, ["sh", "-c", more], f"{LIGHT} check right")
         self.assertRegex(done.stdout, "  order: .* before '6' is printed, and so acknowledged\n")
-        self.assertFalse(os.path.exists(self.images + "/cinnabar-run/held_back"))
         os.remove(self.file)
         # Each entry is printed before it is forced: one violation, of the first one.
         done = self.ledger(VIOLATION, "promises_first", "right", "--violations", "60")
@@ -563,8 +508,7 @@ class Run(CrashRun):
         lines = [line for line in said.decode().split("\r\033[K") if line]
         self.assertGreater(len(lines), 5)
         for line in lines:
-            self.assertRegex(line, r"^\d+ crash points?, \d+ images?, \d+ recover(y|ies), "
-                                   r"0 violations, \d+ s$")
+            self.assertRegex(line, r"^\d+ crash points?, \d+ images?, 0 violations, \d+ s$")
         counts = [int(line.split()[0]) for line in lines]
         self.assertEqual(counts, sorted(counts))
         self.assertGreater(counts[-1], 1)
@@ -596,9 +540,10 @@ class Run(CrashRun):
 
     def test_two_programs_at_once(self):
         """What the one stores is no violation of the other's."""
-        write = f"{LEDGER} write {self.file} right"
-        done = self.run_crash(USAGE, ["sh", "-c", f"{write} & {write}; wait"],
-                              f"sleep 0.02; {LIGHT} check right")
+        write = f"{LEDGER} write {self.file}"
+        both = f"{write} hangs | {{ read line; {write} right; echo > {self.images}/end; }} & " \
+               f"until test -e {self.images}/end; do sleep 0.01; done; kill 0"
+        done = self.run_crash(USAGE, ["setsid", "sh", "-c", both], f"{LIGHT} check right")
         self.assertIn("map '" + self.file + "' at the same time", done.stderr)
         self.assertEqual(done.stdout, "")
 

@@ -24,7 +24,6 @@
 
 #include "crashkit/crash/folder.hpp"
 #include "crashkit/crash/foreign.hpp"
-#include "crashkit/crash/run.hpp"
 
 namespace kit_test {
 namespace {
@@ -404,11 +403,8 @@ TEST(FileReport, AFileThatTwoThreadsFindAtOnce) {
     const Folder folder;
     const std::string path = folder.file("words");
     const MappedWords file(path);
-    const crash::Test test = file_test(path);
-    const crash::Options options;
-    crash::Run run(test, options);
-    ASSERT_TRUE(run.start());
-    crash::Foreign foreign(path, run);
+    crash::Recorder recorder([](const crash::Event&) {});
+    crash::Foreign foreign(path, recorder);
     std::atomic<int> begun = 0, recording = 0;
     // Nor does a handler that asks meanwhile: it comes in later.
     static crash::Foreign* asked = nullptr;

@@ -3,8 +3,8 @@
 
 #include <new>
 
+#include "crashkit/crash/mapped_model.hpp"
 #include "crashkit/crash/notebook.hpp"
-#include "crashkit/crash/recorder.hpp"
 #include "crashkit/crash/run.hpp"
 
 namespace kit_test {
@@ -14,14 +14,14 @@ namespace crash = cinnabar::crash;
 using cinnabar::Domain;
 
 TEST(Interrupted, TheNextFenceIsACrashPointAgain) {
-    crash::Region region = crash::Region::create(4096, Domain::cache_line).value();
-    crash::Recorder recorder(region.bytes(), region.bytes(), region.domain());
+    using Kind = crash::Event::Kind;
     int calls = 0;
-    recorder.on_fence([&](cinnabar::Site) {
+    crash::MappedModel model({.kind = Kind::attach, .number = 4096}, [&](const std::string&) {
         if (++calls == 1) throw std::bad_alloc();
     });
-    EXPECT_THROW(recorder.fence(recorder.place("first")), std::bad_alloc);
-    recorder.fence(recorder.place("second"));
+    EXPECT_THROW(model.apply({Kind::fence, "first"}), std::bad_alloc);
+    model.apply({Kind::store, "store", 0, {{0, 8}}, "12345678"});
+    model.apply({Kind::fence, "second"});
     EXPECT_EQ(calls, 2);
 }
 
@@ -30,13 +30,11 @@ TEST(Interrupted, TheLastCrashPoint) {
     crash::Test test = notebook_test(region, Wrong::nothing);
     test.workload = [](crash::History&) {};
     const crash::Options options;
-    crash::Run run(test, options);
-    ASSERT_TRUE(run.start().has_value());
-    crash::Recorder recorder(region.bytes(), region.bytes(), region.domain());
-    ASSERT_TRUE(run.watch(recorder).has_value());
-    recorder.read_while([]() -> bool { throw std::bad_alloc(); });
-    run.run_workload();
-    const crash::Report report = run.finish().value();
+    const auto watch = [&](crash::Recorder& recorder, const std::function<void()>& workload) {
+        recorder.read_while([]() -> bool { throw std::bad_alloc(); });
+        return crash::Run::watch_of(region)(recorder, workload);
+    };
+    const crash::Report report = crash::Run(test, options, watch).search().value();
     ASSERT_FALSE(report.clean());
     EXPECT_EQ(report.violations[0].what, "the last crash point threw: std::bad_alloc");
 }

@@ -5,7 +5,7 @@
 //   ledger check HOW IMAGE    reads what was printed on its standard input, and judges the image
 //
 // HOW of write: right, count_first, third_count_first, no_flush_last, interrupted, dies, aborts,
-// leaves, hangs, backwards, other_words, talks, promises_first, exits_3, forks, elsewhere, msync,
+// leaves, hangs, talks, promises_first, exits_3, forks, elsewhere, msync,
 // msync_async, by_instruction, daemon, child_first, takes_numbers, takes_later, in_thread,
 // child_stores, other_user, signals_group, grows, anew, joined, mapped_here, two_threads,
 // one_after_other, rotated, drained_late, or two of these with a '+' between them;
@@ -91,10 +91,9 @@ void append(Ledger& ledger, uint64_t number, const std::string& how) {
         ledger.count = number;
         persist(&ledger.count, sizeof ledger.count, how);
     }
-    Entry& entry = ledger.entries[is(how, "backwards") ? kEntries - number : number - 1];
+    Entry& entry = ledger.entries[number - 1];
     entry.number = number;
-    std::snprintf(entry.text, sizeof entry.text, is(how, "other_words") ? "ENTRY %d" : "entry %d",
-                  static_cast<int>(number));
+    std::snprintf(entry.text, sizeof entry.text, "entry %d", static_cast<int>(number));
     persist(&entry, sizeof entry, how);
     if (count_first) return;
     ledger.count = number;

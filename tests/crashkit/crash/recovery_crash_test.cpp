@@ -14,7 +14,6 @@
 #include <vector>
 
 #include "crashkit/crash/folder.hpp"
-#include "crashkit/crash/inside.hpp"
 #include "crashkit/crash/redo_log.hpp"
 #include "crashkit/crash/violation.hpp"
 #include "crashkit/explain/replay.hpp"
@@ -370,22 +369,14 @@ TEST(RecoveryCrash, WordsOfAnOracleThatHaveNoRoomInThereAreCutOff) {
     EXPECT_LT(found.what.size(), size_t{64} << 10);
 }
 
-// What a run in there has to say goes through the memory that both share.
-TEST(RecoveryCrash, ViolationsThatHaveNoRoomInThereAreCounted) {
-    crash::Report found;
-    for (const char letter : std::string("abcdefghijklmnopqrs")) {
-        found.violations.emplace_back();
-        found.violations.back().what = std::string(size_t{1} << 20, letter);
-    }
-    const crash::Report told = crash::report_of(crash::bytes_of(found));
-    ASSERT_EQ(told.violations.size(), 9u);  // of 19
-    for (size_t i = 0; i < 9; ++i)
-        EXPECT_TRUE(told.violations[i].what == found.violations[i].what) << i;
-    EXPECT_EQ(told.violations.front().not_written, "");
-    EXPECT_TRUE(told.violations.back().not_written.starts_with("10 more violations were "))
-        << told.violations.back().not_written;
-    found.violations.resize(15);
-    EXPECT_EQ(crash::report_of(crash::bytes_of(found)).violations.size(), 15u);
+// The recording of a recovery passes through 16 MiB of shared memory, here in two parts.
+TEST(RecoveryCrash, ARecordingThatIsLargerThanTheSharedMemory) {
+    crash::Region region = new_pages(4352);
+    std::ranges::fill(region.bytes().first(region.bytes().size() - 4096), std::byte{7});
+    const crash::Test test = redo_test(region, Redo::done_before_redone, region.domain());
+    const auto report = crash::run(region, test, {.violations_max = 1, .fixes_max = 0}).value();
+    expect_violation(report, ViolationKind::wrong, "is not the state after any prefix of");
+    EXPECT_NE(report.text().find(kInside), std::string::npos) << report.text();
 }
 
 // Of a long run not only the beginning: the last recoveries are the ones that fail.

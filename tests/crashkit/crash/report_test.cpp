@@ -424,8 +424,6 @@ TEST(CrashReport, TheEarliestCrashPointHasTheFewestOperations) {
               "images tried");
     options.fixes_max = 1;
     options.image_folder = options.page_folder = folder.path();
-    std::filesystem::create_directory(folder.file("cinnabar-earlier.abcdef"));  // it was killed
-    std::filesystem::create_directory(folder.file("earlier.backup"));           // somebody's own
     const auto report = crash::run(region, test, options).value();
     ASSERT_EQ(report.violations.size(), 1u) << report.text();
     const crash::Violation& early = report.violations[0];
@@ -444,7 +442,6 @@ TEST(CrashReport, TheEarliestCrashPointHasTheFewestOperations) {
     const std::string kept = text_of_file(early.image_file);
     EXPECT_TRUE(std::ranges::equal(std::as_bytes(std::span(kept)), *image));
     EXPECT_NE(text_of_file(early.page_file).find(early.replay), std::string::npos);
-    EXPECT_TRUE(std::filesystem::remove(folder.file("earlier.backup")));
     for (const auto& entry : std::filesystem::directory_iterator(folder.path()))
         EXPECT_FALSE(entry.is_directory()) << entry.path();
 }

@@ -14,13 +14,13 @@
 #include <sstream>
 #include <utility>
 
+#include "command_verdict.hpp"
 #include "crashkit/crash/printable.hpp"
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/subject.hpp"
 #include "harness/progress.hpp"
 #include "interruption.hpp"
 #include "os/file.hpp"
-#include "preload/command_verdict.hpp"
 
 namespace cinnabar::tool {
 
@@ -48,8 +48,8 @@ class CommandSubject final : public directory::Subject {
 
     bool recovery_reads_output() const override { return true; }
 
-    directory::Verdict judge(directory::Ending ending, const std::string& said,
-                             std::string_view printed) override {
+    crash::Verdict judge(directory::Ending ending, const std::string& said,
+                         std::string_view printed) override {
         std::string text = said.substr(0, kSaidMax);
         while (text.ends_with('\n')) text.pop_back();
         const bool is_signal = ending.kind == directory::Ending::Kind::signalled;
@@ -168,17 +168,7 @@ Result<crash::Report> test_directory(const RunRequest& request) {
         .search_time_max = duration_of(request.seconds),
         .workload_time_max = duration_of(request.workload_seconds),
         .bytes_max = request.directory_bytes,
-        .search = {.seed = request.seed,
-                   .images_per_crash_point_max = request.images,
-                   .random_images = request.random_images,
-                   .recovery_time_max = std::chrono::milliseconds(
-                       std::min<uint64_t>(request.milliseconds, INT64_MAX)),
-                   .recovery_memory_bytes_max = request.memory_bytes,
-                   .violations_max = request.violations,
-                   .recovery_crashes_max = request.recovery_crashes,
-                   .fixes_max = request.fixes,
-                   .image_folder = request.image_folder,
-                   .page_folder = request.page_folder},
+        .search = request.search_options(),
         .on_progress =
             [&](const std::string& text) {
                 progress.by_now(text);

@@ -1,105 +1,47 @@
 #include "run_workload.hpp"
 
-#include <fcntl.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
 #include <cerrno>
+#include <csignal>
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
-#include <fstream>
-#include <iterator>
 
-#include "crashkit/crash/file_before.hpp"
-#include "crashkit/crash/inside.hpp"
-#include "crashkit/explain/image_file.hpp"
-#include "crashkit/explain/violation.hpp"
 #include "descendants.hpp"
-#include "harness/progress.hpp"
 #include "interruption.hpp"
 #include "output.hpp"
-#include "preload/settings.hpp"
-#include "run_report.hpp"
 
 namespace cinnabar::tool {
 
 namespace {
 
-constexpr uint64_t kMappedSearchSeconds = 60;
-
-void set_further(const Further& further) {
-    if (further.depth_first)
-        set_setting("POSTPONED_BYTES", "0");
-    else
-        set_setting("RECOVERY_CRASHES", "0");
-    if (further.fix) {
-        set_setting("FIX", further.fix->where);
-        set_setting("FIX_LINES", explain::words_of_lines(further.fix->lines_after));
-        set_setting("OWN_LINES", explain::words_of_lines(further.fix->own_lines));
+// The library is installed beside the others, or is in the build's own folder.
+Result<std::string> find_preload() {
+    std::error_code ignored;
+    const auto program = std::filesystem::read_symlink("/proc/self/exe", ignored).parent_path();
+    for (const char* place : {PRELOAD_INSTALLED, PRELOAD_BUILT}) {
+        const auto path = (program / place).lexically_normal();
+        if (std::filesystem::exists(path, ignored)) return path.string();
     }
-    if (further.earlier) {
-        set_setting("EARLIER_LINES", explain::words_of_lines(further.earlier->lines));
-        set_setting("EARLIER_BEFORE", std::to_string(further.earlier->before));
-    }
-    ::dup2(::open("/dev/null", O_WRONLY), STDERR_FILENO);
-    if (!further.input_at || ::lseek(STDIN_FILENO, *further.input_at, SEEK_SET) < 0)
-        ::dup2(::open("/dev/null", O_RDONLY), STDIN_FILENO);
+    return fail(Errc::not_found,
+                "the preload library is not installed: " + (program / PRELOAD_INSTALLED).string());
 }
 
-[[noreturn]] void become_workload(const RunRequest& request, const std::string& preload,
-                                  const std::optional<Further>& further, int output) {
-    set_setting("FILE", request.file);
-    set_setting("FOLDER", request.image_folder);
-    set_setting("RECOVER", request.recover_command);
-    set_setting("HERE", std::filesystem::current_path().string());
-    set_setting("PAGES", request.page_folder);
-    set_setting("REPLAY", request.replay);
-    set_setting("IMAGE", request.replayed_file);
-    set_setting("SEED", std::to_string(request.seed));
-    set_setting("IMAGES", std::to_string(request.images));
-    set_setting("RANDOM", std::to_string(request.random_images));
-    set_setting("MILLISECONDS", std::to_string(request.milliseconds));
-    set_setting("MEMORY", std::to_string(request.memory_bytes));
-    set_setting("VIOLATIONS", std::to_string(request.violations));
-    set_setting("RECOVERY_CRASHES", std::to_string(request.recovery_crashes));
-    set_setting("SECTOR_BYTES", std::to_string(request.sector_bytes));
-    set_deadline(request.deadline());
-    if (further) set_further(*further);
+void become_recorded(const Recorded& program, const std::string& preload) {
+    ::setenv(kFileVariable, program.file.c_str(), 1);
+    ::setenv(kNotesVariable, program.notes.folder.c_str(), 1);
+    ::setenv(kSectorVariable, std::to_string(program.sector_bytes).c_str(), 1);
     const char* others = std::getenv("LD_PRELOAD");
     ::setenv("LD_PRELOAD", (preload + (others == nullptr ? "" : ":" + std::string(others))).c_str(),
              1);
-    ::dup2(output, STDOUT_FILENO);
     ::prctl(PR_SET_PDEATHSIG, SIGKILL);  // where this command is killed, and can end nothing
-    execute(request.workload);
-}
-
-// What a process leaves that is killed over it.
-void remove_unfinished(const RunRequest& request) {
-    for (const char* name : {"so_far.json.next", "held_back"}) ::unlink(request.note(name).c_str());
-    for (const std::string& folder : {request.image_folder, request.page_folder})
-        if (!folder.empty()) explain::remove_folders(folder, crash::kInsideFolders);
-}
-
-constexpr std::array kNotes = {"acknowledged", "again.json",    "began.txt",   "child.txt",
-                               "failed.txt",   "fixed.txt",     "late.txt",    "left.txt",
-                               "mapped",       "opened.txt",    "refused.txt", "replayed",
-                               "replayed.txt", "reply",         "report.json", "request",
-                               "said.txt",     "second.txt",    "so_far.json", "so_far.json.lost",
-                               "together.txt", "unstarted.txt", "file.txt"};
-
-// The files of a first run. What a run that was killed has left of its further ones goes too.
-void remove_reports(const RunRequest& request) {
-    for (const char* name : kNotes) ::unlink(request.note(name).c_str());
-    remove_unfinished(request);
-    explain::remove_folders(request.image_folder, kAgainFolders);
-    if (!request.replay.empty()) return;
-    crash::FileBefore::forget(request.before_folder());
-    explain::remove_violations(request.image_folder, ".image");
-    explain::remove_violations(request.page_folder, ".html");
+    // A recovery command may signal its whole process group.
+    if (!program.waits_for_descendants) ::setpgid(0, 0);
+    program.become();
 }
 
 std::string wrong_end(int status) {
@@ -109,70 +51,26 @@ std::string wrong_end(int status) {
     return "the workload exited with code " + std::to_string(WEXITSTATUS(status));
 }
 
-// Not of one that has died and that nobody has waited for.
-bool is_alive(pid_t process) {
-    std::ifstream file("/proc/" + std::to_string(process) + "/stat");
-    std::string stat;
-    std::getline(file, stat);
-    const size_t end_of_name = stat.rfind(") ");
-    return end_of_name != stat.npos && stat.compare(end_of_name + 2, 1, "Z") != 0;
-}
-
-// Whether images are recovered at this moment: then it is not the workload that takes its time.
-bool is_recovering(const SoFar& so_far) {
-    return so_far.recovering != 0 && so_far.is_last &&
-           is_alive(so_far.recovering);  // or it died over that
-}
-
-std::string text_of(const SoFar& so_far, std::chrono::steady_clock::duration time) {
-    using explain::count_text;
-    const crash::Report& report = so_far.report;
-    const std::string pass = so_far.unfinished == 0
-                                 ? ""
-                                 : " (pass " + std::to_string(so_far.pass) + ", " +
-                                       std::to_string(so_far.unfinished) + " unfinished)";
-    return count_text(report.crash_points, "crash point") + pass + ", " +
-           count_text(report.images_distinct, "image") + ", " +
-           explain::recoveries_text(report.recoveries) + ", " +
-           count_text(report.violations.size(), "violation") + ", " +
-           std::to_string(std::chrono::duration_cast<std::chrono::seconds>(time).count()) + " s";
-}
-
-// How the workload ended, if not as it should.
-std::string wait_for(Descendants& workload, const std::string& so_far_path,
-                     std::chrono::milliseconds time_max, const char* option,
-                     const std::string& of_which_run) {
+std::string wait_for(Descendants& processes, const Recorded& program) {
     using Clock = std::chrono::steady_clock;
-    constexpr std::chrono::milliseconds looked_every(200);
-    constexpr int looks_in_silence = 25;  // that is five seconds
-    bench::TerminalProgress progress;
-    Clock::duration taken = {};
-    int looks_behind = 0;  // behind the end of the first process, while nothing is recovered
-    const auto begin = Clock::now();
-    for (auto looked = begin; !workload.have_ended(); ::usleep(2000)) {
-        if (Interruption::has_come()) {
-            const std::string left = workload.kill();
-            return Interruption::text() + left;
-        }
-        const auto since = Clock::now() - looked;
-        if (since < looked_every) continue;
-        looked += since;
-        const auto so_far = so_far_of(so_far_path);
-        const bool is_known = so_far && *so_far;
-        if (is_known) progress.by_now(of_which_run + text_of(**so_far, looked - begin));
-        if (is_known && is_recovering(**so_far)) continue;
-        if (workload.status() && ++looks_behind == looks_in_silence) {
-            progress.by_now("");
+    constexpr std::chrono::seconds kSilence(5);
+    const auto end = Clock::now() + program.time_max;
+    std::optional<Clock::time_point> told_at;
+    for (; !processes.have_ended(); ::usleep(1000)) {
+        if (Interruption::has_come()) return Interruption::text() + processes.kill();
+        if (processes.status() && !program.waits_for_descendants) return processes.kill();
+        if (processes.status() && !told_at) told_at = Clock::now() + kSilence;
+        if (told_at && Clock::now() >= *told_at) {
+            told_at = Clock::time_point::max();
             say("the workload's main process has exited; waiting for its child processes");
         }
-        taken += since;
-        if (taken < time_max) continue;
-        const std::string left = workload.kill();
-        return (workload.status() ? "the workload's child processes" : "the workload") +
-               std::string(" did not finish within ") + std::to_string(time_max.count() / 1000) +
-               " s, excluding recoveries" + option + left;
+        if (Clock::now() >= end)
+            return (processes.status() ? "the workload's child processes" : "the workload") +
+                   std::string(" did not finish within ") +
+                   std::to_string(program.time_max.count() / 1000) + " s (--workload-seconds)" +
+                   processes.kill();
     }
-    return wrong_end(*workload.status());
+    return wrong_end(*processes.status());
 }
 
 // For a shell.
@@ -211,8 +109,18 @@ void execute(const std::vector<std::string>& command) {
     ::_exit(127);
 }
 
-std::chrono::steady_clock::time_point RunRequest::deadline() const {
-    return started + duration_of(seconds == 0 ? kMappedSearchSeconds : seconds);
+crash::Options RunRequest::search_options() const {
+    return {
+        .seed = seed,
+        .images_per_crash_point_max = images,
+        .random_images = random_images,
+        .recovery_time_max = std::chrono::milliseconds(std::min<uint64_t>(milliseconds, INT64_MAX)),
+        .recovery_memory_bytes_max = memory_bytes,
+        .violations_max = violations,
+        .recovery_crashes_max = recovery_crashes,
+        .fixes_max = fixes,
+        .image_folder = image_folder,
+        .page_folder = page_folder};
 }
 
 std::string RunRequest::command_of(const std::string& line, size_t violation) const {
@@ -231,53 +139,26 @@ std::string RunRequest::command_of(const std::string& line, size_t violation) co
     return text;
 }
 
-Result<void> RunRequest::make_notes() const {
-    std::error_code failed;
-    std::filesystem::create_directory(notes(), failed);
-    if (failed) return fail(Errc::io, "'" + notes() + "' cannot be created: " + failed.message());
-    for (const std::string& folder : {notes(), before_folder()})
-        if (std::filesystem::is_symlink(folder, failed))
-            return fail(
-                Errc::io,
-                "'" + folder + "' is a symbolic link; this command does not replace its target");
+Result<void> clear(const Notes& notes) {
+    std::error_code error;
+    std::filesystem::create_directory(notes.folder, error);
+    if (error)
+        return fail(Errc::io, "'" + notes.folder + "' cannot be created: " + error.message());
+    for (const auto& entry : std::filesystem::directory_iterator(notes.folder, error))
+        ::unlink(entry.path().c_str());
     return {};
 }
 
-// The object stands beside the libraries, or in the build's own folder.
-Result<std::string> find_preload() {
-    std::error_code ignored;
-    const auto program = std::filesystem::read_symlink("/proc/self/exe", ignored).parent_path();
-    for (const char* place : {PRELOAD_INSTALLED, PRELOAD_BUILT}) {
-        const auto path = (program / place).lexically_normal();
-        if (std::filesystem::exists(path, ignored)) return path.string();
-    }
-    return fail(Errc::not_found,
-                "the preload library is not installed: " + (program / PRELOAD_INSTALLED).string());
-}
-
-Result<std::string> run_workload(const RunRequest& request, const std::string& preload,
-                                 const std::optional<Further>& further) {
-    remove_reports(request);
-    const std::string acknowledged = request.note("acknowledged");
-    const int output =
-        ::open(acknowledged.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC, 0600);
-    if (output < 0)
-        return fail(Errc::io, "'" + acknowledged + "' cannot be written: " + std::strerror(errno));
+Result<std::string> record(const Recorded& program) {
+    const auto preload = find_preload();
+    if (!preload) return preload;
     Descendants processes;
     const pid_t child = ::fork();
-    if (child == 0) become_workload(request, preload, further, output);
-    const std::string reason = std::strerror(errno);
-    ::close(output);
-    if (child < 0) return fail(Errc::io, "the workload cannot be started: " + reason);
+    if (child == 0) become_recorded(program, *preload);
+    if (child < 0)
+        return fail(Errc::io, std::string("cannot start a process: ") + std::strerror(errno));
     processes.began_with(child);
-    const std::string so_far_path = request.note("so_far.json");
-    std::string wrong =
-        further && !further->depth_first
-            ? wait_for(processes, so_far_path, further->time_max, "", "this run: ")
-            : wait_for(processes, so_far_path, duration_of(request.workload_seconds),
-                       " (--workload-seconds)", "");
-    remove_unfinished(request);
-    return wrong;
+    return wait_for(processes, program);
 }
 
 }  // namespace cinnabar::tool

@@ -1,18 +1,14 @@
-// Starts the workload of `cinnabar crash run` with the object that crashes it preloaded, and waits
-// for its end.
+// What `cinnabar crash run` is asked for, and how it starts programs.
 #pragma once
-
-#include <sys/types.h>
 
 #include <chrono>
 #include <cstdint>
-#include <optional>
+#include <functional>
 #include <string>
 #include <vector>
 
+#include "cinnabar/crash.hpp"
 #include "cinnabar/result.hpp"
-#include "crashkit/explain/earlier.hpp"
-#include "crashkit/explain/finding.hpp"
 #include "preload/notes.hpp"
 
 namespace cinnabar::tool {
@@ -51,18 +47,11 @@ struct RunRequest {
     bool is_printed_only = false;
     bool uses_recording = false;
     std::vector<std::string> workload;
-    std::chrono::steady_clock::time_point started = std::chrono::steady_clock::now();
 
-    // When the time budget for a mapped file runs out. Reruns share it with the first run.
-    std::chrono::steady_clock::time_point deadline() const;
-
-    // What the workload's process and this one leave for each other.
-    std::string notes() const { return notes_folder(image_folder); }
-    std::string note(const char* name) const { return notes() + "/" + name; }
+    crash::Options search_options() const;
+    Notes notes() const { return {image_folder + "/cinnabar-run"}; }
     // Where the file is kept as it was before the run, for a replay.
     std::string before_folder() const { return image_folder + "/cinnabar-before"; }
-    // Makes the first of the two. Neither is a link to somebody else's. Errors: io.
-    Result<void> make_notes() const;
     // What gives the image of a replay line, for a shell. Violations are numbered from 0.
     std::string command_of(const std::string& line, size_t violation) const;
 };
@@ -72,29 +61,23 @@ std::chrono::milliseconds duration_of(uint64_t seconds);
 // In a child: becomes the command, or says why it cannot and exits with 127.
 [[noreturn]] void execute(const std::vector<std::string>& command);
 
-// Where the object is that is preloaded. Errors: not_found.
-Result<std::string> find_preload();
+// Creates the folder, or removes the files in it. Errors: io.
+Result<void> clear(const Notes& notes);
 
-// Beside the images, for as long as a further run takes: a folder for what it writes.
-inline constexpr const char* kAgainFolders = "cinnabar-again.";
-
-// What a further run is for, and how it is made.
-struct Further {
-    std::optional<explain::Fix> fix;
-    std::optional<explain::Earlier> earlier;
-    // Where the standard input is read from; nothing: it is empty.
-    std::optional<off_t> input_at = {};
-    std::chrono::milliseconds time_max = {};
-    // Searches each crash point in full when the workload reaches it. The timeout is then that of
-    // the first run.
-    bool depth_first = false;
+// A program that is recorded with the preloaded library.
+struct Recorded {
+    std::function<void()> become;  // It is called in a child, and does not return.
+    std::string file;
+    Notes notes;
+    uint64_t sector_bytes = 0;
+    std::chrono::milliseconds time_max{0};
+    // Otherwise its other processes are killed when the first one ends.
+    bool waits_for_descendants = false;
 };
 
-// Until the workload has ended, with all that it has started. Nothing, or how it ended otherwise
-// than it should: "the workload died: Killed". Where it takes too long, recoveries not counted, or
-// this program is told to end, all of it is killed. Of a further run nobody sees the standard
-// error: it has been read once. Errors: io.
-Result<std::string> run_workload(const RunRequest& request, const std::string& preload,
-                                 const std::optional<Further>& further = {});
+// Returns how the program has ended, if not well: "the workload died: Killed". All its processes
+// are killed if it takes too long, or if this program gets a signal. Errors: not_found (the library
+// is not installed), io.
+Result<std::string> record(const Recorded& program);
 
 }  // namespace cinnabar::tool

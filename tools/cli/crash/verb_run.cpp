@@ -1,25 +1,15 @@
-// cinnabar crash run: runs a workload of the user's, in any language, and has the images that a
-// crash could leave of its file recovered by a command. The crashing happens in the workload's
-// process, in an object that is preloaded there; this program starts it, once more for each fix
-// that is tried, and tells what came out.
+// cinnabar crash run: its options, and the delivery of its report. run_directory.cpp and
+// run_mapped.cpp test the two kinds of workload.
 #include <fcntl.h>
 #include <sys/file.h>
 
 #include <algorithm>
 #include <bit>
-#include <chrono>
 #include <filesystem>
 #include <memory>
-#include <optional>
-#include <span>
-#include <utility>
 
 #include "crash_verbs.hpp"
 #include "crashkit/crash/file_before.hpp"
-#include "crashkit/crash/inside.hpp"
-#include "crashkit/explain/image_file.hpp"
-#include "crashkit/explain/page.hpp"
-#include "crashkit/explain/violation.hpp"
 #include "folder.hpp"
 #include "harness/results_file.hpp"
 #include "interruption.hpp"
@@ -27,32 +17,15 @@
 #include "option_checks.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
-#include "preload/command_verdict.hpp"
 #include "results.hpp"
-#include "run_again.hpp"
 #include "run_directory.hpp"
-#include "run_report.hpp"
+#include "run_mapped.hpp"
 #include "run_workload.hpp"
-#include "side_files.hpp"
 #include "user_text.hpp"
 
 namespace cinnabar::tool {
 
 namespace {
-
-// A note of what the file was at the end of a run.
-constexpr const char* kMark = "left.txt";
-
-// Before anything is done: the workload's process, which knows its build, comes later.
-Result<void> check_replay(const std::string& line) {
-    const size_t then = line.find(crash::kThen);
-    if (const auto first = explain::read_replay(line.substr(0, then)); !first)
-        return fail(first.error());
-    if (then == line.npos) return {};
-    if (const auto inside = explain::read_replay(line.substr(then + crash::kThen.size())); !inside)
-        return fail(inside.error());
-    return {};
-}
 
 Result<void> check(const RunRequest& verb) {
     if (const auto there = check_folder(
@@ -68,7 +41,7 @@ Result<void> check(const RunRequest& verb) {
     const auto is_in = [&](const std::string& own) {
         return !own.empty() && (file == resolved(own) || file.parent_path() == resolved(own));
     };
-    for (const std::string& own : {verb.image_folder, verb.notes(), verb.before_folder()})
+    for (const std::string& own : {verb.image_folder, verb.notes().folder, verb.before_folder()})
         if (is_in(own))
             return fail(Errc::invalid_argument,
                         "--image-dir: '" + verb.file +
@@ -89,7 +62,7 @@ Result<void> check(const RunRequest& verb) {
     if (!verb.replay.empty() && resolved(verb.file) == resolved(verb.replayed_file))
         return fail(Errc::invalid_argument,
                     "--image: '" + verb.file + "' is the workload's file; choose another name");
-    return verb.replay.empty() ? Result<void>() : check_replay(verb.replay);
+    return {};
 }
 
 // It is this command's until it ends.
@@ -101,153 +74,12 @@ Result<void> claim_folder(const RunRequest& verb) {
                                             verb.image_folder + "'; choose another directory");
 }
 
-Error no_report(const RunRequest& verb, const std::string& wrong) {
-    std::error_code ignored;
-    if (const auto unstarted = error_left(verb.note("unstarted.txt"))) return *unstarted;
-    if (wrong.empty() && !std::filesystem::exists(verb.file, ignored))
-        return {
-            Errc::not_found, "the workload neither created nor mapped '" + verb.file + "'", {}, {}};
-    return {
-        Errc::not_found,
-        wrong.empty()
-            ? "the workload called neither libpmem nor msync with an address in '" + verb.file +
-                  "', nor fsync after mapping it (inline flush instructions are not traced), or "
-                  "it is statically linked, or it called _exit; --dir tests programs that "
-                  "use write"
-            : wrong + ", and there is no report",
-        {},
-        {}};
-}
-
-// The image that --replay names is there, or why it is not.
-ExitCode deliver_replayed(const RunRequest& verb, const std::string& wrong) {
-    if (Interruption::has_come()) return end_with(no_report(verb, wrong), false);
-    if (text_of_file(verb.note("replayed.txt"))) {
-        say("the image is in '" + verb.replayed_file + "'");
-        return ExitCode::ok;
-    }
-    return end_with(error_left(verb.note("refused.txt")).value_or(no_report(verb, wrong)), false);
-}
-
-void remark_on_the_run(const RunRequest& verb, const std::string& left, crash::Report& report) {
-    if (!left.empty() && text_of_file(verb.note("began.txt")) == left)
-        report.remarks.push_back(
-            {"the file started as the previous run left it, so the workload may have had nothing "
-             "to do: restore the file to its state before that run",
-             "", 1});
-    if (text_of_file(verb.note("child.txt")))
-        report.remarks.push_back(
-            {"a process that the workload forked after mapping the file also flushes it, which is "
-             "not traced: flush from one process only",
-             "", 1});
-}
-
-// Who finds nothing may have looked at nothing, or had nothing to hold images against.
-void remark_on_a_clean_run(const RunRequest& verb, crash::Report& report) {
-    if (!report.clean() || !report.workload_end.empty()) return;
-    if (report.recoveries > 0 && !text_of_file(verb.note("opened.txt")))
-        report.remarks.push_back(
-            {"the recovery command never opened its image: does it use the path that is passed as "
-             "its last argument?",
-             "", 1});
-    const auto printed = text_of_file(verb.note("acknowledged"));
-    if (!printed || printed->empty())
-        report.remarks.push_back(
-            {"the workload printed nothing, so no image was checked against an acknowledgement", "",
-             1});
-    else if (text_of_file(verb.note("late.txt")))
-        report.remarks.push_back(
-            {"all output of the workload came after its last crash point: is its output buffered? "
-             "(fflush; python3 -u)",
-             "", 1});
-}
-
-// The shell's words where it could not run the command: then no image was judged.
-std::optional<std::string> command_failed(const crash::Report& report) {
-    for (const crash::Violation& violation : report.violations)
-        if (violation.what.starts_with(kCannotBeRun)) return violation.what;
-    return std::nullopt;
-}
-
-ExitCode no_verdict(const RunRequest& verb, const std::string& failed) {
-    return end_with(Error{Errc::invalid_argument,
-                          "--recover-cmd '" + verb.recover_command + "': " + failed,
-                          {},
-                          {}},
-                    false);
-}
-
-// Of the violation of this number, from 0.
-std::string replay_command(const RunRequest& verb, const crash::Report& report, size_t number) {
-    return verb.command_of(report.violations[number].replay, number);
-}
-
 // As people see it: the whole command in the place of the line that names an image.
 crash::Report with_commands(const RunRequest& verb, crash::Report report) {
     for (size_t i = 0; i < report.violations.size(); ++i)
         if (std::string& replay = report.violations[i].replay; !replay.empty())
-            replay = replay_command(verb, report, i);
+            replay = verb.command_of(replay, i);
     return report;
-}
-
-// The workload's process has written them, and knew neither.
-void complete_pages(const RunRequest& verb, crash::Report& report) {
-    for (size_t i = 0; i < report.violations.size(); ++i) {
-        crash::Violation& violation = report.violations[i];
-        const std::string page = std::exchange(violation.page_file, "");
-        if (page.empty()) continue;
-        const auto completed =
-            explain::complete_page(page, violation, replay_command(verb, report, i));
-        explain::note_file(completed, page, &crash::Violation::page_file, violation);
-    }
-}
-
-ExitCode two_programs(const RunRequest& verb, const std::string& how) {
-    return end_with(Error{Errc::invalid_argument,
-                          "two programs of the workload map '" + verb.file + "'" + how +
-                              "; test each in a separate run",
-                          {},
-                          {}},
-                    false);
-}
-
-ExitCode no_violation(const RunRequest& verb, const std::string& wrong) {
-    if (verb.directory.empty() && text_of_file(verb.note("second.txt")))
-        return two_programs(verb, ", and only one was traced");
-    if (wrong.empty()) return end_with(ExitCode::ok, verb.json_file == "-");
-    return end_with(Error{Errc::io, wrong, {}, {}}, false);
-}
-
-// What is missing of what was known of a workload that came to no report.
-std::string not_tried(const SoFar& so_far) {
-    std::string rest = so_far.recovering != 0
-                           ? "; its last crash point was only partly tested"
-                           : "; its stores since the last crash point were not tested";
-    if (so_far.is_last) return rest;
-    return "; later results could not be saved because the image directory is full: only the "
-           "violations are reported, on standard error";
-}
-
-// What the workload has left: a report, or where it died what was known until then. Errors:
-// not_found (neither), io, and what kept the workload from being looked at.
-Result<crash::Report> report_left(const RunRequest& verb, std::string wrong) {
-    if (const auto failed = error_left(verb.note("failed.txt"))) return fail(*failed);
-    const std::string path = verb.note("report.json");
-    const auto json = text_of_file(path);
-    if (json && !json->empty()) {
-        auto report = report_of(*json, path);
-        if (report) report->workload_end = wrong;
-        return report;
-    }
-    if (json) wrong = not_whole(path).message;
-    auto so_far = so_far_of(verb.note("so_far.json"));
-    if (!so_far) return fail(so_far.error());
-    if (!*so_far) return fail(json ? not_whole(path) : no_report(verb, wrong));
-    crash::Report& report = (*so_far)->report;
-    report.workload_end =
-        (wrong.empty() ? "the process that maps the file died or called _exit" : wrong) +
-        not_tried(**so_far);
-    return std::move(report);
 }
 
 // Its calls alone are wrong: then nothing is said of the recovery.
@@ -257,28 +89,6 @@ bool is_misuse_alone(const crash::Report& report) {
     });
 }
 
-// For whoever pastes a replay line.
-void keep_file(const RunRequest& verb, const crash::FileBefore& before,
-               const crash::Report& report) {
-    if (report.clean() || is_misuse_alone(report)) return;
-    if (const auto kept = before.keep_in(verb.before_folder()); !kept)
-        say(kept.error().message + "; before a replay, restore '" + verb.file +
-            "' to its state before this run");
-}
-
-// ... as it was before the run that the line is of, if that is known.
-Result<void> put_file_back(const RunRequest& verb) {
-    const auto kept = crash::FileBefore::kept_in(verb.before_folder(), verb.file);
-    if (!kept) return fail(kept.error());
-    return *kept ? (*kept)->put_back() : Result<void>();
-}
-
-// For the next run: what the file is now.
-void leave_mark(const RunRequest& verb) {
-    const std::string mark = crash::FileBefore(verb.file).mark();
-    (void)explain::write_image(verb.note(kMark), std::as_bytes(std::span(mark)));
-}
-
 // The workload has run.
 ExitCode deliver(const RunRequest& verb, const crash::Report& report) {
     const std::string& wrong = report.workload_end;
@@ -286,12 +96,10 @@ ExitCode deliver(const RunRequest& verb, const crash::Report& report) {
     if (verb.json_file != "-") put(inert(shown.text(), LineBreaks::kept));
     if (const ExitCode code = write_results(report.json(), verb.json_file); code != ExitCode::ok)
         return code;
-    const bool has_verdict =
-        !report.clean() || !verb.directory.empty() || !text_of_file(verb.note("second.txt"));
-    if (const ExitCode code = write_results(shown.junit(), has_verdict ? verb.junit_file : "");
-        code != ExitCode::ok)
+    if (const ExitCode code = write_results(shown.junit(), verb.junit_file); code != ExitCode::ok)
         return code;
-    if (report.clean()) return no_violation(verb, wrong);
+    if (report.clean() && wrong.empty()) return end_with(ExitCode::ok, verb.json_file == "-");
+    if (report.clean()) return end_with(Error{Errc::io, wrong, {}, {}}, false);
     if (!wrong.empty()) say(wrong);
     if (is_misuse_alone(report)) {
         say("no verdict on the recovery: the workload does something that is not traced or not "
@@ -300,53 +108,6 @@ ExitCode deliver(const RunRequest& verb, const crash::Report& report) {
     }
     say("a crash can leave a state that recovery does not handle");
     return end_with(ExitCode::violation, verb.json_file == "-");
-}
-
-ExitCode replay(const RunRequest& verb, const std::string& preload) {
-    if (const auto back = put_file_back(verb); !back) return end_with(back.error(), false);
-    const auto wrong = run_workload(verb, preload);
-    return wrong ? deliver_replayed(verb, *wrong) : end_with(wrong.error(), false);
-}
-
-ExitCode search(const RunRequest& verb, const std::string& preload) {
-    FirstRun first{preload, crash::FileBefore(verb.file), place_of_input()};
-    const std::string left = text_of_file(verb.note(kMark)).value_or("");
-    const SideFiles side_files(verb.file);
-    const auto begin = std::chrono::steady_clock::now();
-    const auto wrong = run_workload(verb, preload);
-    if (!wrong) return end_with(wrong.error(), false);
-    if (text_of_file(verb.note("together.txt")))
-        return two_programs(verb, " at the same time, so their stores cannot be told apart");
-    auto report = report_left(verb, *wrong);
-    if (!report) return end_with(report.error(), false);
-    if (const auto failed = command_failed(*report)) return no_verdict(verb, *failed);
-    const auto mapped = text_of_file(verb.note("file.txt"));
-    const auto other_files = mapped ? side_files.remark(*mapped) : std::nullopt;
-    if (verb.fixes > 0 && !Interruption::has_come()) {
-        first.time = std::chrono::duration_cast<std::chrono::milliseconds>(
-            std::chrono::steady_clock::now() - begin);
-        first.lines_printed = lines_printed(verb);
-        search_depth_first(verb, first, *report);
-        run_again(verb, first, *report);
-    }
-    complete_pages(verb, *report);
-    keep_file(verb, first.before, *report);
-    if (other_files) report->remarks.push_back(*other_files);
-    remark_on_the_run(verb, left, *report);
-    remark_on_a_clean_run(verb, *report);
-    return deliver(verb, *report);
-}
-
-ExitCode crash_directory(const RunRequest& verb) {
-    if (const auto ours = claim_folder(verb); !ours) return end_with(ours.error(), false);
-    if (!verb.replay.empty()) {
-        if (const auto made = replay_directory(verb); !made) return end_with(made.error(), false);
-        say("the image is in '" + verb.replayed_file + "'");
-        return ExitCode::ok;
-    }
-    if (const auto ok = check_results(verb.json_file); !ok) return end_with(ok.error(), false);
-    const auto report = test_directory(verb);
-    return report ? deliver(verb, *report) : end_with(report.error(), false);
 }
 
 // A run that ends without a report must not leave the passing one of an earlier run.
@@ -379,16 +140,19 @@ ExitCode crash_run(const RunRequest& verb) {
         return end_with(
             Error{Errc::invalid_argument, "workload is required, after '--'; see --help", {}, {}},
             false);
-    if (!verb.directory.empty()) return crash_directory(verb);
-    if (const auto valid = check(verb); !valid) return end_with(valid.error(), false);
+    const bool is_file = verb.directory.empty();
+    if (const auto valid = is_file ? check(verb) : Result<void>(); !valid)
+        return end_with(valid.error(), false);
     if (const auto ours = claim_folder(verb); !ours) return end_with(ours.error(), false);
+    if (!verb.replay.empty()) {
+        if (const auto made = is_file ? replay_file(verb) : replay_directory(verb); !made)
+            return end_with(made.error(), false);
+        say("the image is in '" + verb.replayed_file + "'");
+        return ExitCode::ok;
+    }
     if (const auto ok = check_results(verb.json_file); !ok) return end_with(ok.error(), false);
-    const auto preload = find_preload();
-    if (!preload) return end_with(preload.error(), false);
-    if (const auto made = verb.make_notes(); !made) return end_with(made.error(), false);
-    const ExitCode code = verb.replay.empty() ? search(verb, *preload) : replay(verb, *preload);
-    leave_mark(verb);  // whatever came of it, the workload has run
-    return code;
+    const auto report = is_file ? test_file(verb) : test_directory(verb);
+    return report ? deliver(verb, *report) : end_with(report.error(), false);
 }
 
 // Behind the options, in --help.
@@ -425,15 +189,9 @@ constexpr const char* kMore =
     "- It is dynamically linked, stores from one thread, and ends by calling exit.\n"
     "- Only one of its programs maps the file. A second one is an error.\n"
     "If CMD writes to the image with libpmem or msync, it is crash-tested too.\n"
-    "The run ends when all of the workload's processes have exited. If the workload dies, calls\n"
-    "_exit or times out, the results so far are reported. A signal to this command also reports\n"
-    "them, after ending the workload's processes.\n\n"
-    "After a violation:\n"
-    "The workload is rerun from the original file, to find the earliest failing crash point and "
-    "to\n"
-    "try each suggested fix. A rerun gets the same standard input if that is a file, and empty "
-    "input\n"
-    "otherwise.\n\n"
+    "The workload is recorded until all of its processes have exited, and is then searched. If it\n"
+    "dies, calls _exit or times out, what it did until then is searched. A signal during the\n"
+    "search reports the results so far. Fixes are tried on the recording.\n\n"
     "Files:\n"
     "The file stays as the workload leaves it, so restore it before the next run. --replay "
     "restores\n"
@@ -448,7 +206,7 @@ void add_search_options(CLI::App& app, RunRequest& verb) {
         ->check(number_from(1));
     app.add_option("--seconds", verb.seconds,
                    "Time budget: the search first tries a few images at every crash point, then "
-                   "more until this time has passed [--dir: 5 to 30; --file: 60]")
+                   "more for this long [--dir: 5 to 30; --file: 60]")
         ->check(number_from(1));
     app.add_option("--random", verb.random_images,
                    "How many of those images are chosen at random [100]")
@@ -552,8 +310,7 @@ void add_crash_run(CLI::App& program, Chosen& chosen) {
     app->add_option("--milliseconds", verb->milliseconds, "Timeout for one recovery [10000]")
         ->check(number_from(1));
     add_size_option(*app, "--memory", verb->memory_bytes, "Memory limit for one recovery [1G]");
-    app->add_option("--workload-seconds", verb->workload_seconds,
-                    "Timeout for the workload, excluding recoveries [600]")
+    app->add_option("--workload-seconds", verb->workload_seconds, "Timeout for the workload [600]")
         ->check(number_from(1));
     app->add_option("--violations", verb->violations,
                     "Stop after this many failing images [10], or after 3 that hang")
@@ -562,7 +319,8 @@ void add_crash_run(CLI::App& program, Chosen& chosen) {
                     "Number of recoveries that are themselves crash-tested [40]")
         ->check(number_from(0));
     app->add_option("--fixes", verb->fixes,
-                    "Number of suggested fixes to try, one rerun each; 0 disables all reruns [3]")
+                    "Number of suggested fixes to try; 0 also disables the search of --file at "
+                    "earlier crash points [3]")
         ->check(number_from(0));
     // Not without FILE, as elsewhere: '--' would then end the option's words, and not all options.
     app->add_option("--json", verb->json_file,

@@ -1,9 +1,8 @@
-# What `cinnabar crash run` preloads into a workload: the interposer, with the run that it tells.
-# Nothing is seen of it but the functions that it replaces, so that a workload may hold a kit of its
-# own.
+# What `cinnabar crash run` preloads into a workload: the interposer, which writes a recording.
+# Only the functions that it replaces are visible, so a workload may link the kit itself.
 set(interposer ${cinnabar_SOURCE_DIR}/engine/crashkit/crash)
-add_library(cinnabar_crash_preload MODULE crashed_command.cpp preload.cpp recovery_command.cpp
-            transactions.cpp ${interposer}/foreign.cpp ${interposer}/interpose.cpp)
+add_library(cinnabar_crash_preload MODULE preload.cpp transactions.cpp ${interposer}/foreign.cpp
+            ${interposer}/interpose.cpp)
 set_target_properties(cinnabar_crash_preload PROPERTIES CXX_VISIBILITY_PRESET hidden)
 target_include_directories(cinnabar_crash_preload PRIVATE ${cinnabar_SOURCE_DIR}/engine
                            ${PMEMOBJ_INCLUDE_DIRS})

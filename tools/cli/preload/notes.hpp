@@ -1,5 +1,4 @@
-// What the workload's process and the command line leave for each other, beside the images
-// (preload.cpp says which files there are).
+// What `cinnabar crash run --file` and the library that it preloads leave for each other.
 #pragma once
 
 #include <fstream>
@@ -9,15 +8,39 @@
 
 namespace cinnabar::tool {
 
-inline std::string notes_folder(const std::string& image_folder) {
-    return image_folder + "/cinnabar-run";
-}
+// The environment of the preloaded library: the file that is mapped, the folder of the notes below,
+// and the unit in which a file on a disk tears.
+inline constexpr const char* kFileVariable = "CINNABAR_CRASH_FILE";
+inline constexpr const char* kNotesVariable = "CINNABAR_CRASH_NOTES";
+inline constexpr const char* kSectorVariable = "CINNABAR_CRASH_SECTOR_BYTES";
 
-// Nothing: there is no such file.
-inline std::optional<std::string> text_of_file(const std::string& path) {
-    std::ifstream file(path, std::ios::binary);
-    if (!file) return std::nullopt;
-    return std::string(std::istreambuf_iterator<char>(file), std::istreambuf_iterator<char>());
-}
+// The standard output of a workload. A print event has its length.
+inline constexpr const char* kOutputNote = "acknowledged";
+// The events of the first program that maps the file. It is empty if a write has failed.
+inline constexpr const char* kRecordingNote = "recording";
+// That program locks this one until it ends.
+inline constexpr const char* kLockNote = "mapped";
+// The path of the mapped file, and FileBefore's mark of its content at the first mapping.
+inline constexpr const char *kPathNote = "file.txt", *kBeganNote = "began.txt";
+// These exist if another program has mapped the file at the same time, if one has afterwards, and
+// if a child of the first has made it durable.
+inline constexpr const char* kTogetherNote = "together.txt";
+inline constexpr const char* kSecondNote = "second.txt";
+inline constexpr const char* kChildNote = "child.txt";
+
+struct Notes {
+    std::string folder;
+
+    std::string path_of(const char* name) const { return folder + "/" + name; }
+    // It returns nothing if there is no such note.
+    std::optional<std::string> read(const char* name) const {
+        std::ifstream file(path_of(name), std::ios::binary);
+        if (!file) return std::nullopt;
+        return std::string(std::istreambuf_iterator<char>(file), std::istreambuf_iterator<char>());
+    }
+    void write(const char* name, const std::string& text = "") const {
+        std::ofstream(path_of(name), std::ios::binary) << text;
+    }
+};
 
 }  // namespace cinnabar::tool

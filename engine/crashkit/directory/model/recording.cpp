@@ -7,8 +7,8 @@
 #include <fstream>
 
 #include "base/crc32c.hpp"
+#include "crashkit/crash/fields.hpp"
 #include "crashkit/directory/failures.hpp"
-#include "crashkit/directory/fields.hpp"
 #include "crashkit/directory/paths.hpp"
 #include "crashkit/explain/replay.hpp"
 

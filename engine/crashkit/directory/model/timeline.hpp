@@ -3,6 +3,7 @@
 // the rules and their sources.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <set>
@@ -24,6 +25,11 @@ class Timeline {
 
     const Recording& recording() const { return recording_; }
     const std::vector<Time>& crash_points() const { return crash_points_; }
+    // The number of crash points up to and at this time.
+    size_t points_until(Time time) const {
+        return static_cast<size_t>(std::ranges::upper_bound(crash_points_, time) -
+                                   crash_points_.begin());
+    }
     Time end() const { return time_of(recording_.calls.size()); }
     // The length of the output before a crash at that time.
     uint64_t printed_by(Time time) const;

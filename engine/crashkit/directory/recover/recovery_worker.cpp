@@ -6,8 +6,8 @@
 #include <cstdlib>
 
 #include "crashkit/crash/desk.hpp"
+#include "crashkit/crash/fields.hpp"
 #include "crashkit/directory/failures.hpp"
-#include "crashkit/directory/fields.hpp"
 #include "crashkit/directory/paths.hpp"
 #include "crashkit/directory/record/links.hpp"
 

@@ -7,7 +7,7 @@
 #include <optional>
 #include <vector>
 
-#include "crashkit/directory/search/search.hpp"
+#include "crashkit/directory/search/execution.hpp"
 
 namespace cinnabar::crash::directory {
 

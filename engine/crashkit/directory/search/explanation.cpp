@@ -3,9 +3,11 @@
 #include <algorithm>
 #include <set>
 
-#include "crashkit/crash/budget.hpp"
+#include "crashkit/crash/search.hpp"
+#include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/model/call_text.hpp"
 #include "crashkit/directory/paths.hpp"
+#include "crashkit/directory/search/file_rows.hpp"
 #include "crashkit/explain/earlier.hpp"
 #include "crashkit/explain/reduce.hpp"
 #include "crashkit/explain/violation.hpp"
@@ -39,23 +41,34 @@ bool must_precede(const Recording& recording, const Call& first, const Change& c
 
 }  // namespace
 
-bool is_same_failure(const Verdict& verdict, const Violation& violation) {
-    return verdict.kind == violation.kind &&
-           explain::differ_in_data_alone(verdict.what, violation.what);
+Violation crash_at(const Timeline& timeline, size_t index) {
+    const Time time = timeline.crash_points()[index];
+    const Recording& recording = timeline.recording();
+    Violation crash;
+    crash.crash_point = index + 1;
+    crash.where = text_of_time(recording, time);
+    crash.operations = static_cast<uint64_t>(std::ranges::lower_bound(recording.operations, time) -
+                                             recording.operations.begin());
+    const std::string begun =
+        crash.operations == 0 ? "" : "operation " + std::to_string(crash.operations - 1);
+    crash.since = explain::since_text(crash.crash_point, begun, false);
+    return crash;
 }
 
 void reconcile_orders(const Recording& recording, std::vector<Explanation>& all) {
+    const auto call_of = [](const auto& store) { return store ? store->call : UINT64_MAX; };
     for (Explanation& one : all) {
-        if (!one.has_fix || !one.surviving_call) continue;
+        const auto &lost = one.finding.lost_store, &survivor = one.finding.surviving_store;
+        if (!one.finding.fix || !lost || !survivor) continue;
         const auto is_opposite = [&](const Explanation& other) {
-            return other.blamed_call == one.surviving_call &&
-                   other.surviving_call == one.blamed_call;
+            return call_of(other.finding.lost_store) == survivor->call &&
+                   call_of(other.finding.surviving_store) == lost->call;
         };
         if (std::ranges::any_of(all, is_opposite))
-            one.violation.order =
-                "no order helps: " + text_of_call(recording, one.blamed_call.value()) +
-                " must survive together with " + text_of_call(recording, *one.surviving_call) +
-                "; publish both with one rename, or log them first";
+            one.violation.order = "no order helps: " + text_of_call(recording, lost->call) +
+                                  " must survive together with " +
+                                  text_of_call(recording, survivor->call) +
+                                  "; publish both with one rename, or log them first";
     }
 }
 
@@ -65,7 +78,9 @@ Explanation Explainer::explain(size_t index, CrashPoint& point, Verdict verdict,
     point.deselect_dependents();
     if (!keeps_failure && explain::is_reducible(verdict.kind) && options_.reduction_images_max > 0)
         verdict = simplest_failure(point, verdict);
-    Violation violation = unexplained(index, verdict);
+    Violation violation = crash_at(timeline_, index);
+    violation.kind = verdict.kind;
+    violation.what = verdict.what;
     const Violation target = violation;
     explain::Finding finding = explain::explain(failure_of(point, target), violation);
     if (is_early_survivor_incidental(point, finding)) {
@@ -90,19 +105,18 @@ Explanation Explainer::explain(size_t index, CrashPoint& point, Verdict verdict,
         recording.naming(recording.changes[survivor->sequence]).names.front().second == 0)
         violation.order += "; if that name must always exist, rename its successor over it instead";
     violation.source = source_of(finding);
-    Explanation explanation{std::move(violation), point.state(), point.time()};
+    Explanation explanation{.violation = std::move(violation),
+                            .finding = finding,
+                            .time = point.time(),
+                            .replaced = std::move(replaced)};
+    if (lost) explanation.blamed_call = lost->call;
     const std::vector<bool> survives = point.survivors();
     for (size_t at = 0; at < survives.size(); ++at)
         if (!survives[at]) explanation.lost_changes.push_back(point.pending()[at]);
-    if (finding.lost_store) {
-        explanation.blamed_change = finding.lost_store->sequence;
-        explanation.blamed_call = finding.lost_store->call;
-    }
-    if (survivor) explanation.surviving_call = survivor->call;
-    explanation.has_fix = finding.fix.has_value();
-    explanation.replaced = std::move(replaced);
-    if (!options_.page_folder.empty())
-        explanation.page = page_content(timeline_, point, finding, subject_);
+    explanation.write_image = [&recording, state = point.state()](const std::string& path) {
+        return caught<void>([&] { DirectoryImage(recording, path).install(state); });
+    };
+    if (!options_.page_folder.empty()) add_page(timeline_, point, subject_, explanation);
     return explanation;
 }
 
@@ -121,23 +135,6 @@ Verdict Explainer::simplest_failure(CrashPoint& point, const Verdict& verdict) {
     explain::Reducer(point.lines(), point.image(), fails, options_.reduction_images_max, true)
         .fewest(true, point.selection());
     return judge(point);
-}
-
-Violation Explainer::unexplained(size_t index, const Verdict& verdict) const {
-    const Time time = timeline_.crash_points()[index];
-    const Recording& recording = timeline_.recording();
-    Violation violation;
-    violation.kind = verdict.kind;
-    violation.what = verdict.what;
-    violation.images = 0;
-    violation.crash_point = index + 1;
-    violation.where = text_of_time(recording, time);
-    violation.operations = static_cast<uint64_t>(
-        std::ranges::lower_bound(recording.operations, time) - recording.operations.begin());
-    const std::string begun =
-        violation.operations == 0 ? "" : "operation " + std::to_string(violation.operations - 1);
-    violation.since = explain::since_text(violation.crash_point, begun, false);
-    return violation;
 }
 
 // Only images that fail in the same words count, so that each statement is about this failure.

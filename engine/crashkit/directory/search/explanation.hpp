@@ -6,27 +6,12 @@
 
 #include "crashkit/directory/model/crash_point.hpp"
 #include "crashkit/directory/recover/recoveries.hpp"
-#include "crashkit/directory/search/file_rows.hpp"
 #include "crashkit/explain/explain.hpp"
 
 namespace cinnabar::crash::directory {
 
-// A violation, and what is needed to try its fix and to write its files.
-struct Explanation {
-    Violation violation;
-    DirectoryState state;
-    Time time = 0;
-    std::vector<uint32_t> lost_changes = {};  // All that the state lacks, in order.
-    std::optional<size_t> blamed_change = {};
-    std::optional<uint64_t> blamed_call = {};
-    std::optional<uint64_t> surviving_call = {};
-    bool has_fix = false;       // A sync of that change may help.
-    std::string replaced = {};  // Otherwise it may help to replace this path by a rename.
-    std::optional<PageContent> page = {};
-};
-
-// Whether two verdicts differ only in numbers and quoted data.
-bool is_same_failure(const Verdict& verdict, const Violation& violation);
+// A violation with only the place of the crash point with this index.
+Violation crash_at(const Timeline& timeline, size_t index);
 
 // Rewrites the orders of two violations that ask for opposite ones.
 void reconcile_orders(const Recording& recording, std::vector<Explanation>& all);
@@ -49,7 +34,6 @@ class Explainer {
   private:
     Verdict judge(const CrashPoint& point);
     Verdict simplest_failure(CrashPoint& point, const Verdict& verdict);
-    Violation unexplained(size_t index, const Verdict& verdict) const;
     explain::Failure failure_of(CrashPoint& point, const Violation& violation);
     std::optional<std::string> broken_promise(const CrashPoint& point, Time after);
     std::string deadline_of(CrashPoint& point, const explain::Finding::Store& lost);

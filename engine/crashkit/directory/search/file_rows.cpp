@@ -83,20 +83,21 @@ void tell_apart(const Recording& recording, Rows& rows) {
 
 }  // namespace
 
-PageContent page_content(const Timeline& timeline, const CrashPoint& point,
-                         const explain::Finding& finding, const Subject& subject) {
+void add_page(const Timeline& timeline, const CrashPoint& point, const Subject& subject,
+              Explanation& explanation) {
     using Kind = sim::Trace::Kind;
     const Recording& recording = timeline.recording();
-    PageContent page;
-    page.finding.files = choose_rows(recording, point, finding);
-    tell_apart(recording, page.finding.files);
+    explain::Finding& finding = explanation.finding;
+    const auto trace = std::make_shared<sim::Trace>();
+    finding.files = choose_rows(recording, point, finding);
+    tell_apart(recording, finding.files);
     if (const auto& blamed = finding.lost_store ? finding.lost_store : finding.surviving_store)
-        page.finding.blamed_event = blamed->call;
+        finding.blamed_event = blamed->call;
     std::map<NodeId, Time> dirty_until;
     size_t index = 0;
     for (size_t call = 0; time_of(call) < point.time(); ++call) {
         const Call::Action action = recording.calls[call].action;
-        sim::Trace::Event& event = page.trace.events.emplace_back();
+        sim::Trace::Event& event = trace->events.emplace_back();
         if (action == Call::Action::print) {
             OutputLine line = subject.meaning_of(line_printed_by(recording, call));
             event = {line.kind, std::move(line.label), {}};
@@ -109,7 +110,7 @@ PageContent page_content(const Timeline& timeline, const CrashPoint& point,
                  {}};
         for (; index < recording.changes.size() && recording.changes[index].call == call; ++index) {
             const NodeId row = row_of(recording, recording.changes[index]);
-            if (!page.finding.files.contains(row)) continue;
+            if (!finding.files.contains(row)) continue;
             dirty_until[row] = std::max(dirty_until[row], timeline.durable_at(index));
             if (event.changes.empty()) event.changes.push_back({row, sim::LineState::dirty});
         }
@@ -119,8 +120,8 @@ PageContent page_content(const Timeline& timeline, const CrashPoint& point,
             return true;
         });
     }
-    page.finding.events = page.trace.events.size();
-    return page;
+    finding.events = trace->events.size();
+    explanation.trace = trace;
 }
 
 }  // namespace cinnabar::crash::directory

@@ -3,18 +3,11 @@
 
 #include "crashkit/directory/model/crash_point.hpp"
 #include "crashkit/directory/subject.hpp"
-#include "crashkit/explain/finding.hpp"
-#include "crashkit/sim/trace.hpp"
 
 namespace cinnabar::crash::directory {
 
-struct PageContent {
-    explain::Finding finding;
-    sim::Trace trace;
-};
-
-// The crash point's image must be the one that the finding describes.
-PageContent page_content(const Timeline& timeline, const CrashPoint& point,
-                         const explain::Finding& finding, const Subject& subject);
+// The crash point's image must be the one that the explanation describes.
+void add_page(const Timeline& timeline, const CrashPoint& point, const Subject& subject,
+              Explanation& explanation);
 
 }  // namespace cinnabar::crash::directory

@@ -5,23 +5,13 @@
 
 #include "crashkit/directory/model/call_text.hpp"
 #include "crashkit/directory/paths.hpp"
-#include "crashkit/directory/search/search.hpp"
+#include "crashkit/directory/search/execution.hpp"
 
 namespace cinnabar::crash::directory {
 
 namespace {
 
 constexpr size_t kSyncsTogetherMax = 4;
-
-std::string text_of_success(const Search& search) {
-    const Report report = search.report();
-    const std::string among =
-        report.not_tried_log10 == 0 && !report.stopped ? "" : " among the images tried";
-    const std::string& other = search.other_failure();
-    if (other.empty()) return " no violation is found" + among;
-    return (among.empty() ? " this violation is gone" : " this violation is not found" + among) +
-           ", but another is found: " + in_quotes(other.substr(0, other.find('\n')));
-}
 
 // The calls that make one version of a file or directory, as if a rename had published them.
 class Replacements {
@@ -89,15 +79,16 @@ Attempt try_syncs(const Recording& recording, FileModel model, const Explanation
     std::set<Time> fixed;  // the times of the syncs
     std::string with = "with ";
     for (size_t count = 1;; ++count) {
-        const SyncFix fix = fix_for(recording, target.blamed_change.value());
+        const SyncFix fix = fix_for(recording, target.finding.lost_store.value().sequence);
         with += (count == 1 ? "" : " and ") + fix.text;
         for (const Sync& sync : fix.syncs)
             if (fixed.insert(sync.time).second) syncs.push_back(sync);
         std::ranges::sort(syncs, {}, &Sync::time);
         auto [text, left] = search(Timeline(recording, model, syncs), target);
         const auto is_new = [&](const Sync& sync) { return !fixed.contains(sync.time); };
-        if (!left || count == kSyncsTogetherMax || !left->has_fix ||
-            std::ranges::none_of(fix_for(recording, left->blamed_change.value()).syncs, is_new))
+        if (!left || count == kSyncsTogetherMax || !left->finding.fix ||
+            std::ranges::none_of(
+                fix_for(recording, left->finding.lost_store.value().sequence).syncs, is_new))
             return {with + text, std::move(left)};
         target = *std::move(left);
     }
@@ -105,28 +96,36 @@ Attempt try_syncs(const Recording& recording, FileModel model, const Explanation
 
 }  // namespace
 
-std::string try_fix(Context& context, const Recording& recording, Recoveries& recoveries,
-                    const Subject& subject, const Explanation& found,
-                    std::chrono::milliseconds time) {
+std::string outcome_of_fix(Context& context, const Recording& recording, Recoveries& recoveries,
+                           const Subject& subject, const Explanation& found,
+                           std::chrono::milliseconds time) {
     const FileModel model = context.options.model;
     Options options = context.options.search;
     options.page_folder.clear();
     options.violations_max = 1;
     options.recovery_crashes_max = 0;
     const SearchAgain search_again = [&](const Timeline& timeline, const Explanation& target) {
-        Search search(context.options, timeline, recoveries, subject, options,
-                      {.time_max = time, .target = &target}, 0);
+        TimelineExecution again(context, timeline, recoveries, subject, options,
+                                {.time_max = time, .target = &target});
+        Search& search = again.search();
         context.progress = [&search] { return "with a fix, " + search.progress(); };
         search.run();
-        if (search.found().empty()) return Attempt{text_of_success(search), {}};
+        if (search.found().empty()) {
+            const Report report = search.report();
+            const std::string& other = search.other_failure();
+            return Attempt{explain::text_of_success(
+                               report.not_tried_log10 == 0 && !report.stopped,
+                               other.empty() ? "" : in_quotes(other.substr(0, other.find('\n')))),
+                           {}};
+        }
         const std::string& order = search.found()[0].violation.order;
         return Attempt{
             " the violation remains" + (order == found.violation.order ? "" : ": " + order),
             search.found()[0]};
     };
     const auto [text, left] =
-        found.has_fix ? try_syncs(recording, model, found, search_again) : Attempt{"", found};
-    if (!left || left->has_fix || left->replaced.empty()) return text;
+        found.finding.fix ? try_syncs(recording, model, found, search_again) : Attempt{"", found};
+    if (!left || left->finding.fix || left->replaced.empty()) return text;
     return (text.empty() ? "with " : text + "; with ") + in_quotes(left->replaced) +
            " written under a temporary name, synced and renamed, and its directory synced," +
            search_again(Replacements(recording, left->replaced).timeline(model), *left).text;

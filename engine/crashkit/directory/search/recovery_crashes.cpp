@@ -5,10 +5,8 @@
 #include <algorithm>
 
 #include "crashkit/directory/failures.hpp"
-#include "crashkit/directory/model/call_text.hpp"
 #include "crashkit/directory/paths.hpp"
 #include "crashkit/directory/record/recorder.hpp"
-#include "crashkit/sim/explore.hpp"
 
 namespace cinnabar::crash::directory {
 
@@ -96,15 +94,9 @@ Examined crash_one(Context& context, const Timeline& timeline, const RepairedIma
         options.images_per_crash_point_max =
             std::min(options.images_per_crash_point_max, kImagesInRecoveryMax);
     options.recovery_crashes_max = 0;
-    const auto annotate = [&](Violation& violation) {
-        violation.recovery_crash_point = std::exchange(violation.crash_point, image.point + 1);
-        violation.where =
-            text_of_time(of_workload, time) + ", then during recovery: " + violation.where;
-        violation.operations =
-            static_cast<uint64_t>(std::ranges::lower_bound(of_workload.operations, time) -
-                                  of_workload.operations.begin());
-        violation.since = "the calls below are those of the recovery";
-    };
+    Violation crash = crash_at(timeline, image.point);
+    crash.since = "the calls below are those of the recovery";
+    const auto annotate = [&](Violation& violation) { place_in_recovery(crash, violation); };
     return examine(context, {.recording = recording,
                              .subject = after_crash,
                              .options = options,
@@ -127,7 +119,6 @@ void crash_recoveries(Context& context, const Recording& recording, Subject& sub
     const Clock::time_point begin = Clock::now();
     const Timeline timeline(recording, context.options.model);
     Report& report = examined.report;
-    sim::Explored explored;
     uint64_t searched = 0, unfinished = 0;
     try {
         require_repeatable(context, recording, subject, examined.refusals > 0);
@@ -139,10 +130,7 @@ void crash_recoveries(Context& context, const Recording& recording, Subject& sub
             unfinished += one.has_completed_rounds ? 0 : 1;
             report.recoveries_crashed += inside.crash_points > 0 ? 1 : 0;
             report.recoveries += inside.recoveries + 1;
-            explored.add({.crash_points = inside.crash_points,
-                          .images = inside.images_distinct + inside.images_repeated,
-                          .states_log10 = inside.states_log10});
-            report.recovery_images += inside.images_distinct;
+            count_crashed_recovery(inside, report);
             report.stopped = inside.stopped;
             const bool is_late = !context.options.completes_rounds &&
                                  std::chrono::duration_cast<std::chrono::milliseconds>(
@@ -158,8 +146,6 @@ void crash_recoveries(Context& context, const Recording& recording, Subject& sub
     }
     report.rounds +=
         text_of_stage("crashed recoveries", searched, examined.repaired_count, unfinished);
-    report.recovery_crash_points = explored.crash_points;
-    report.recovery_not_tried_log10 = explored.not_tried_log10();
     report.recovery_seconds = std::chrono::duration<double>(Clock::now() - begin).count();
 }
 

@@ -85,11 +85,8 @@ void Rounds::add_call(const Timeline& timeline, size_t first_point, size_t begin
     for (size_t change = begin; change < end; ++change)
         durable_at = std::max(durable_at, timeline.durable_at(change));
     const std::vector<Time>& points = timeline.crash_points();
-    const auto points_until = [&](Time time) {
-        return static_cast<size_t>(std::ranges::upper_bound(points, time) - points.begin());
-    };
-    const size_t next = points_until(time_of(call)), first = std::max(next, first_point);
-    const size_t stop = points_until(durable_at);
+    const size_t next = timeline.points_until(time_of(call)), first = std::max(next, first_point);
+    const size_t stop = timeline.points_until(durable_at);
     if (first >= stop) return;
     const std::string pattern = pattern_of(recording.calls[call]) + (own[0].allocates ? "+" : "");
     // Otherwise the previous crash point has this prefix.

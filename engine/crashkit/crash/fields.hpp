@@ -10,7 +10,7 @@
 
 #include "crashkit/crash/message.hpp"
 
-namespace cinnabar::crash::directory {
+namespace cinnabar::crash {
 
 struct FieldWriter {
     template <class... Values>
@@ -73,4 +73,4 @@ struct FieldReader {
     MessageReader message;
 };
 
-}  // namespace cinnabar::crash::directory
+}  // namespace cinnabar::crash

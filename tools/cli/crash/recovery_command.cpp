@@ -5,7 +5,6 @@
 #include <sys/inotify.h>
 #include <sys/ioctl.h>
 #include <sys/prctl.h>
-#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -14,14 +13,12 @@
 #include <array>
 #include <csignal>
 #include <cstring>
-#include <fstream>
 
-#include "cinnabar/crash.hpp"
 #include "command_verdict.hpp"
 #include "crashkit/crash/unavailable.hpp"
-#include "crashkit/explain/violation.hpp"
-#include "notes.hpp"
-#include "settings.hpp"
+#include "crashkit/explain/image_file.hpp"
+#include "os/file.hpp"
+#include "run_workload.hpp"
 
 namespace cinnabar::tool {
 
@@ -77,64 +74,63 @@ std::string said_by(pid_t command, int file) {
     return text;
 }
 
-// For the preloaded object, which asks in another process.
-constexpr const char *kOpened = "opened.txt", *kSaid = "said.txt";
-
-std::string note(const char* name) {
-    return notes_folder(setting("FOLDER")) + "/" + name;
-}
-
-void leave(const char* name, const std::string& text) {
-    std::ofstream(note(name), std::ios::binary) << text;
-}
+constexpr const char *kOpened = "opened.txt", *kSaid = "said.txt", *kInput = "input";
 
 // Leaves a note once a command has opened its image while this lives.
 class OpenedNote {
   public:
-    explicit OpenedNote(const std::string& image) {
+    OpenedNote(const Notes& notes, const std::string& image) : notes_(notes) {
         // Closing an inotify descriptor takes milliseconds, and each image has a new process.
-        if (::access(note(kOpened).c_str(), F_OK) == 0) return;
+        if (notes.read(kOpened)) return;
         file_ = ::inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
         ::inotify_add_watch(file_, image.c_str(), IN_OPEN);
     }
     ~OpenedNote() {
         if (file_ < 0) return;
         std::array<char, 4096> events = {};
-        if (::read(file_, events.data(), events.size()) > 0) leave(kOpened, "");
+        if (::read(file_, events.data(), events.size()) > 0) notes_.write(kOpened);
         ::close(file_);
     }
     OpenedNote(const OpenedNote&) = delete;
     OpenedNote& operator=(const OpenedNote&) = delete;
 
   private:
+    const Notes& notes_;
     int file_ = -1;
 };
 
 }  // namespace
 
-void become_recovery_command(const std::string& image, const std::string& acknowledged, int said) {
-    ::prctl(PR_SET_PDEATHSIG, SIGKILL);  // with the worker, where that one is killed
-    const int input = ::open(acknowledged.c_str(), O_RDONLY);
-    ::dup2(input, STDIN_FILENO);
-    ::dup2(said, STDOUT_FILENO);
-    ::dup2(said, STDERR_FILENO);
-    if (::chdir(setting("HERE").c_str()) != 0) ::_exit(126);
-    const std::string line = setting("RECOVER") + " \"$1\"";
-    ::execl("/bin/sh", "sh", "-c", line.c_str(), "sh", image.c_str(), nullptr);
-    ::_exit(127);
+Result<void> RecoveryCommand::set_input(std::string_view input) {
+    const std::string path = notes_.path_of(kInput);
+    const size_t kept = std::min(input_bytes_, input.size());
+    const os::Descriptor file = os::Descriptor::open(path, O_WRONLY | O_CREAT);
+    if (!file.valid() || ::ftruncate(file.get(), static_cast<off_t>(kept)) != 0)
+        return fail(explain::cannot_be_written(path));
+    const auto rest = std::as_bytes(std::span(input.substr(kept)));
+    if (auto written = os::File(file.get(), path).write(kept, rest); !written) return written;
+    input_bytes_ = input.size();
+    return {};
 }
 
-std::string run_recovery_command(const std::string& image, const std::string& acknowledged) {
+void RecoveryCommand::become(const std::string& image, int output) const {
+    ::prctl(PR_SET_PDEATHSIG, SIGKILL);  // with the worker, where that one is killed
+    ::dup2(::open(notes_.path_of(kInput).c_str(), O_RDONLY), STDIN_FILENO);
+    ::dup2(output, STDOUT_FILENO);
+    ::dup2(output, STDERR_FILENO);
+    execute({"/bin/sh", "-c", line_ + " \"$1\"", "sh", image});
+}
+
+std::string RecoveryCommand::run(const std::string& image) const {
     int said[2] = {};
     if (::pipe2(said, O_CLOEXEC) != 0)
         throw crash::Unavailable("cannot create a pipe to the recovery command");
     const Unmoved unmoved;
-    const OpenedNote opened(image);
+    const OpenedNote opened(notes_, image);
     const pid_t child = ::fork();
     if (child == 0) {
         unmoved.end();
-        ::unsetenv("LD_PRELOAD");
-        become_recovery_command(image, acknowledged, said[1]);
+        become(image, said[1]);
     }
     ::close(said[1]);
     if (child < 0) throw crash::Unavailable("cannot start the recovery command");
@@ -143,20 +139,17 @@ std::string run_recovery_command(const std::string& image, const std::string& ac
     int status = 0;
     if (::waitpid(child, &status, 0) != child)
         throw crash::Unavailable("cannot wait for the recovery command");
-    if (status != 0) leave(kSaid, text);
+    if (status != 0) notes_.write(kSaid, text);
     return text_of_end(WIFSIGNALED(status),
                        WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status), text);
 }
 
-uint64_t bytes_of_file(const std::string& path) {
-    struct stat status = {};
-    return ::stat(path.c_str(), &status) == 0 ? static_cast<uint64_t>(status.st_size) : 0;
+std::string RecoveryCommand::verdict_on(std::string_view end) const {
+    return verdict_on_end(end, notes_.read(kSaid).value_or(""), input_bytes_ > 0, memory_bytes_);
 }
 
-std::string verdict_on(std::string_view end, const std::string& acknowledged,
-                       uint64_t memory_bytes) {
-    return verdict_on_end(end, text_of_file(note(kSaid)).value_or(""),
-                          bytes_of_file(acknowledged) > 0, memory_bytes);
+bool RecoveryCommand::has_opened_an_image() const {
+    return notes_.read(kOpened).has_value();
 }
 
 }  // namespace cinnabar::tool

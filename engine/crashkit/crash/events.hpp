@@ -1,0 +1,58 @@
+// What a program does to a region or a mapped file, as a sequence of events. A Recorder produces
+// them, and a MappedModel applies them. Between two processes they travel as a recording.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <istream>
+#include <string>
+#include <vector>
+
+#include "cinnabar/result.hpp"
+#include "cinnabar/types.hpp"
+
+namespace cinnabar::crash {
+
+struct Event {
+    // The comments give the meaning of `number`, and of `text` where that is not a call's place.
+    enum class Kind : uint8_t {
+        attach,  // the size; the remark on a program that forces nothing
+        store,   // the sim::Unit::Kind
+        flush,
+        fence,
+        sync,
+        begin,
+        acknowledge,  // the operation
+        print,        // the length of the output; its new part
+        end,          // 1 if it is a crash point
+        problem,      // the ViolationKind; the message
+        error,        // the Errc; the message
+    };
+    struct Range {
+        uint64_t offset = 0;
+        uint64_t length = 0;
+    };
+
+    Kind kind = Kind::end;
+    std::string text = {};
+    uint64_t number = 0;
+    // A store has whole words, and `attach` the pages that are not zero.
+    std::vector<Range> ranges = {};
+    std::string bytes = {};                    // of those ranges
+    uint64_t sector_bytes = 0;                 // as for Recorder::tear_by
+    std::vector<uint64_t> unadded_words = {};  // of a store, as in transactions.hpp
+    Domain domain = Domain::cache_line;        // of `attach`
+    uint32_t build = 0;                        // likewise, for replay tokens
+};
+
+using Sink = std::function<void(const Event&)>;
+// Gives the events of one run to the sink, from the program itself or from its recording. It can be
+// called again. Errors: the run cannot be made.
+using Play = std::function<Result<void>(const Sink&)>;
+
+// A recording is a sequence of these.
+std::string encoded(const Event& event);
+// An incomplete last event is ignored.
+void play_recording(std::istream& recording, const Sink& sink);
+
+}  // namespace cinnabar::crash

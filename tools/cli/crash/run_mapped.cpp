@@ -1,0 +1,341 @@
+#include "run_mapped.hpp"
+
+#include <fcntl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <fstream>
+#include <memory>
+#include <sstream>
+
+#include "command_verdict.hpp"
+#include "crashkit/crash/file_before.hpp"
+#include "crashkit/crash/mapped_subject.hpp"
+#include "crashkit/crash/printable.hpp"
+#include "crashkit/explain/image_file.hpp"
+#include "descendants.hpp"
+#include "harness/progress.hpp"
+#include "interruption.hpp"
+#include "output.hpp"
+#include "recovery_command.hpp"
+#include "side_files.hpp"
+
+namespace cinnabar::tool {
+
+namespace {
+
+using crash::Event;
+
+constexpr uint64_t kMappedSearchSeconds = 60;
+constexpr const char* kLeftNote = "left.txt";  // the mark of the file at the end of the last run
+
+// The output's new part, as a page shows it.
+std::string text_of_output(std::string_view bytes) {
+    constexpr size_t kBytesMax = 400;
+    bytes.remove_prefix(bytes.size() - std::min(bytes.size(), kBytesMax));
+    std::string text;
+    std::istringstream lines{std::string(bytes)};
+    for (std::string line; std::getline(lines, line);)
+        text += (text.empty() ? "" : "\n") + crash::printable(line);
+    return text.empty() ? "(an empty line)" : text;
+}
+
+// The recording that a program has left in a folder of notes. It is removed with this object.
+class MappedRecording {
+  public:
+    explicit MappedRecording(const Notes& notes)
+        : path_(notes.path_of(kRecordingNote)), output_(notes.read(kOutputNote).value_or("")) {
+        bool has_printed = false;
+        (void)play([&](const Event& event) {
+            is_empty_ = false;
+            has_printed = has_printed || event.kind == Event::Kind::print;
+            has_ended_ = has_ended_ || event.kind == Event::Kind::end;
+            if (event.kind == Event::Kind::fence) is_output_late_ = !has_printed;
+        });
+    }
+    ~MappedRecording() { ::unlink(path_.c_str()); }
+    MappedRecording(const MappedRecording&) = delete;
+    MappedRecording& operator=(const MappedRecording&) = delete;
+
+    bool exists() const { return ::access(path_.c_str(), F_OK) == 0; }
+    bool has_ended() const { return has_ended_; }
+    bool is_output_late() const { return is_output_late_; }
+    const std::string& output() const { return output_; }
+    Result<void> check_complete() const {
+        if (!is_empty_) return {};
+        return fail(Errc::io,
+                    "'" + path_ + "' was not written completely: is the file system full?");
+    }
+
+    Result<void> play(const crash::Sink& sink) const {
+        std::ifstream file(path_, std::ios::binary);
+        size_t printed = 0;
+        crash::play_recording(file, [&](const Event& event) {
+            if (event.kind != Event::Kind::print) return sink(event);
+            const size_t begin = std::exchange(printed, std::min(event.number, output_.size()));
+            sink({event.kind, text_of_output({&output_[begin], printed - begin}), printed});
+        });
+        if (file.eof()) return {};
+        return fail(Errc::io, "'" + path_ + "' cannot be read");
+    }
+
+  private:
+    const std::string path_;
+    const std::string output_;
+    bool is_empty_ = true;
+    bool has_ended_ = false;
+    bool is_output_late_ = false;  // There was a fence, and no output before the last.
+};
+
+// The workload's recording and the recovery command, as the subject of a test.
+class CommandTest {
+  public:
+    CommandTest(const RunRequest& request, const MappedRecording& recording)
+        : request_(request), recording_(recording) {
+        // Processes that recoveries leave behind become children of this one.
+        workers_->go_on_while([] {
+            while (::waitpid(-1, nullptr, WNOHANG) > 0) continue;
+            return !Interruption::has_come();
+        });
+    }
+    ~CommandTest() {
+        workers_.reset();
+        if (const std::string left = descendants_.kill(); !left.empty())
+            say("the recovery command has ended" + left);
+    }
+    CommandTest(const CommandTest&) = delete;
+    CommandTest& operator=(const CommandTest&) = delete;
+
+    const crash::Options& options() const { return options_; }
+    bool has_opened_an_image() const { return command_.has_opened_an_image(); }
+
+    Result<crash::MappedSubject> start() {
+        if (const auto shown = command_.set_input(""); !shown) return fail(shown.error());
+        if (const auto started = workers_->start(); !started) return fail(started.error());
+        return crash::MappedSubject{
+            .play = [this](const crash::Sink& sink) { return recording_.play(sink); },
+            .workers = *workers_,
+            .check = [this](auto end, auto&) { return command_.verdict_on(end); },
+            .history = history_,
+            .record_recovery = [this](auto image, Domain) { return record_recovery(image); },
+            .output = recording_.output(),
+            .show_output =
+                [this](uint64_t length) {
+                    return command_.set_input({recording_.output().data(), length});
+                },
+            .replay_text = [this](auto& token,
+                                  size_t index) { return request_.command_of(token, index); }};
+    }
+
+  private:
+    // It runs where the other recoveries run, so a path that it stores stays valid. The worker
+    // creates its own file there again.
+    Result<crash::Play> record_recovery(std::span<const std::byte> image) {
+        const Notes notes{request_.notes().path_of("inside")};
+        const std::string path = request_.image_folder + "/cinnabar-image";
+        if (const auto cleared = clear(notes); !cleared) return fail(cleared.error());
+        ::unlink(path.c_str());
+        if (const auto written = explain::write_image(path, image); !written)
+            return fail(written.error());
+        const auto ending = record({
+            .become = [&] { command_.become(path, ::open("/dev/null", O_WRONLY)); },
+            .file = path,
+            .notes = notes,
+            .sector_bytes = request_.sector_bytes,
+            .time_max = 4 * std::min(options_.recovery_time_max, duration_of(UINT64_MAX)) +
+                        std::chrono::seconds(20),
+        });
+        ::unlink(path.c_str());
+        if (!ending) return fail(ending.error());
+        const auto recording = std::make_shared<MappedRecording>(notes);
+        if (Interruption::has_come()) return fail(Errc::io, "");
+        if (!recording->exists()) return [](const crash::Sink&) { return Result<void>(); };
+        if (const auto whole = recording->check_complete(); !whole) return fail(whole.error());
+        constexpr const char* kTwoPrograms =
+            "two programs of the recovery command store to the image, and only one is traced";
+        if (notes.read(kTogetherNote)) return fail(Errc::io, kTwoPrograms);
+        const std::string untraced = notes.read(kSecondNote) ? kTwoPrograms
+                                     : !recording->has_ended()
+                                         ? "the recovery command called _exit, died or hung"
+                                         : "";
+        return [recording, untraced](const crash::Sink& sink) {
+            if (!untraced.empty())
+                sink({Event::Kind::problem, untraced,
+                      static_cast<uint64_t>(crash::ViolationKind::misuse)});
+            return recording->play(sink);
+        };
+    }
+
+    const RunRequest& request_;
+    const MappedRecording& recording_;
+    Descendants descendants_;
+    RecoveryCommand command_{request_.recover_command, request_.notes(), request_.memory_bytes};
+    const crash::Options options_ = request_.search_options();
+    const crash::Test test_{.recover_file = [this](auto& image) { return command_.run(image); }};
+    const crash::History history_;
+    std::optional<crash::Workers> workers_{std::in_place, test_, options_};
+};
+
+// Returns how the workload has ended, if not well.
+Result<std::string> record_workload(const RunRequest& request) {
+    const Notes notes = request.notes();
+    const auto ending = record({.become =
+                                    [&] {
+                                        const int output =
+                                            ::open(notes.path_of(kOutputNote).c_str(),
+                                                   O_WRONLY | O_APPEND | O_CLOEXEC);
+                                        ::dup2(output, STDOUT_FILENO);
+                                        execute(request.workload);
+                                    },
+                                .file = request.file,
+                                .notes = notes,
+                                .sector_bytes = request.sector_bytes,
+                                .time_max = duration_of(request.workload_seconds),
+                                .waits_for_descendants = true});
+    notes.write(kLeftNote, crash::FileBefore(request.file).mark());
+    if (notes.read(kTogetherNote))
+        return fail(Errc::invalid_argument,
+                    "two programs of the workload map '" + request.file +
+                        "' at the same time, so their stores cannot be told apart; test each in a "
+                        "separate run");
+    return ending;
+}
+
+Result<void> begin_run(const RunRequest& request) {
+    std::error_code ignored;
+    for (const std::string& folder : {request.notes().folder, request.before_folder()})
+        if (std::filesystem::is_symlink(folder, ignored))
+            return fail(
+                Errc::io,
+                "'" + folder + "' is a symbolic link; this command does not replace its target");
+    if (auto cleared = clear(request.notes()); !cleared) return cleared;
+    return explain::write_image(request.notes().path_of(kOutputNote), {});
+}
+
+Result<void> check_recorded(const RunRequest& request, const Result<std::string>& ending,
+                            const MappedRecording& recording) {
+    if (!ending) return fail(ending.error());
+    if (Interruption::has_come() && ending->empty()) return fail(Errc::io, Interruption::text());
+    if (Interruption::has_come() || (!recording.exists() && !ending->empty()))
+        return fail(Errc::not_found, *ending + ", and there is no report");
+    if (recording.exists()) return recording.check_complete();
+    std::error_code ignored;
+    if (!std::filesystem::exists(request.file, ignored))
+        return fail(Errc::not_found,
+                    "the workload neither created nor mapped '" + request.file + "'");
+    return fail(Errc::not_found,
+                "the workload called neither libpmem nor msync with an address in '" +
+                    request.file +
+                    "', nor fsync after mapping it (inline flush instructions are not traced), or "
+                    "it is statically linked; --dir tests programs that use write");
+}
+
+Result<crash::Report> search(const RunRequest& request, const MappedRecording& recording) {
+    CommandTest test(request, recording);
+    auto subject = test.start();
+    if (!subject) return fail(subject.error());
+    bench::TerminalProgress progress;
+    subject->on_progress = [&, shown = crash::TimeBudget::Clock::time_point()](
+                               const char* stage, const crash::Search& search) mutable {
+        const auto now = crash::TimeBudget::Clock::now();
+        if (now - shown < std::chrono::milliseconds(200)) return;
+        shown = now;
+        progress.by_now(stage + search.progress());
+    };
+    const uint64_t seconds = request.seconds == 0 ? kMappedSearchSeconds : request.seconds;
+    auto report =
+        crash::test_mapped(*subject, test.options(),
+                           {.time_max = duration_of(seconds), .is_first_pass_certain = true});
+    if (!report) return report;
+    for (const crash::Violation& violation : report->violations)
+        if (violation.what.starts_with(kCannotBeRun))
+            return fail(Errc::invalid_argument,
+                        "--recover-cmd '" + request.recover_command + "': " + violation.what);
+    if (report->clean() && !report->stopped && report->recoveries > 0 &&
+        !test.has_opened_an_image())
+        report->remarks.push_back(
+            {"the recovery command never opened its image: does it use the path that is passed as "
+             "its last argument?",
+             "", 1});
+    return report;
+}
+
+// `left` is the mark of the file as the previous run left it.
+void add_remarks(const RunRequest& request, const MappedRecording& recording,
+                 const std::string& left, crash::Report& report) {
+    const auto remark_if = [&](bool is_so, const char* rule) {
+        if (is_so) report.remarks.push_back({rule, "", 1});
+    };
+    remark_if(!left.empty() && request.notes().read(kBeganNote) == left,
+              "the file started as the previous run left it, so the workload may have had nothing "
+              "to do: restore the file to its state before that run");
+    remark_if(request.notes().read(kChildNote).has_value(),
+              "a process that the workload forked after mapping the file also flushes it, which is "
+              "not traced: flush from one process only");
+    if (!report.clean() || !report.workload_end.empty()) return;
+    remark_if(recording.output().empty(),
+              "the workload printed nothing, so no image was checked against an acknowledgement");
+    remark_if(!recording.output().empty() && recording.is_output_late(),
+              "all output of the workload came after its last crash point: is its output buffered? "
+              "(fflush; python3 -u)");
+}
+
+}  // namespace
+
+Result<crash::Report> test_file(const RunRequest& request) {
+    const std::string left = request.notes().read(kLeftNote).value_or("");
+    if (const auto begun = begin_run(request); !begun) return fail(begun.error());
+    crash::FileBefore::forget(request.before_folder());
+    explain::remove_violations(request.image_folder, ".image");
+    explain::remove_violations(request.page_folder, ".html");
+    const crash::FileBefore before(request.file);
+    const SideFiles side_files(request.file);
+    const auto ending = record_workload(request);
+    const MappedRecording recording(request.notes());
+    if (const auto usable = check_recorded(request, ending, recording); !usable)
+        return fail(usable.error());
+    const auto other_files = side_files.remark(request.notes().read(kPathNote).value_or(""));
+    auto report = search(request, recording);
+    if (!report) return report;
+    report->workload_end = *ending;
+    if (!recording.has_ended())
+        report->workload_end =
+            (ending->empty() ? "the process that maps the file died or called _exit" : *ending) +
+            "; its stores since the last crash point were not tested";
+    if (Interruption::has_come()) report->workload_end = Interruption::text();
+    if (other_files) report->remarks.push_back(*other_files);
+    add_remarks(request, recording, left, *report);
+    if (report->clean() && request.notes().read(kSecondNote))
+        return fail(Errc::invalid_argument, "two programs of the workload map '" + request.file +
+                                                "', and only one was traced; test each in a "
+                                                "separate run");
+    const auto has_image = [](const crash::Violation& one) { return !one.replay.empty(); };
+    if (std::ranges::any_of(report->violations, has_image))
+        if (const auto kept = before.keep_in(request.before_folder()); !kept)
+            say(kept.error().message + "; before a replay, restore '" + request.file +
+                "' to its state before this run");
+    return report;
+}
+
+// The file first becomes what it was before the run that found the violation, if that is known.
+Result<void> replay_file(const RunRequest& request) {
+    if (const auto tokens = crash::tokens_of(request.replay); !tokens) return fail(tokens.error());
+    if (auto begun = begin_run(request); !begun) return begun;
+    const auto kept = crash::FileBefore::kept_in(request.before_folder(), request.file);
+    if (!kept) return fail(kept.error());
+    if (auto back = *kept ? (*kept)->put_back() : Result<void>(); !back) return back;
+    const auto ending = record_workload(request);
+    const MappedRecording recording(request.notes());
+    if (auto usable = check_recorded(request, ending, recording); !usable) return usable;
+    CommandTest test(request, recording);
+    const auto subject = test.start();
+    if (!subject) return fail(subject.error());
+    const auto image = crash::replay_mapped(*subject, request.replay);
+    if (Interruption::has_come()) return fail(Errc::io, Interruption::text());
+    if (!image) return fail(image.error());
+    return explain::write_image(request.replayed_file, *image);
+}
+
+}  // namespace cinnabar::tool
