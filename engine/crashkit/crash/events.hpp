@@ -16,14 +16,15 @@ namespace cinnabar::crash {
 struct Event {
     // The comments give the meaning of `number`, and of `text` where that is not a call's place.
     enum class Kind : uint8_t {
-        attach,  // the size; the remark on a program that forces nothing
-        store,   // the sim::Unit::Kind
+        attach,   // the size; the remark on a program that forces nothing
+        content,  // Each initial page that is not zero has one.
+        store,    // the sim::Unit::Kind
         flush,
         fence,
         sync,
         begin,
         acknowledge,  // the operation
-        print,        // the length of the output; its new part
+        print,        // `bytes` has the new output.
         end,          // 1 if it is a crash point
         problem,      // the ViolationKind; the message
         error,        // the Errc; the message
@@ -36,8 +37,7 @@ struct Event {
     Kind kind = Kind::end;
     std::string text = {};
     uint64_t number = 0;
-    // A store has whole words, and `attach` the pages that are not zero.
-    std::vector<Range> ranges = {};
+    std::vector<Range> ranges = {};            // A store has whole words.
     std::string bytes = {};                    // of those ranges
     uint64_t sector_bytes = 0;                 // as for Recorder::tear_by
     std::vector<uint64_t> unadded_words = {};  // of a store, as in transactions.hpp

@@ -118,7 +118,7 @@ void MappedExecution::probe(const MappedPoint& point, const std::set<uint64_t>& 
     point.image.begin(model_->live(), point.lines);
     explain::show_earlier(lines, point.lines, point.image, [&] {
         if (probes_++ >= options_.images_per_crash_point_max || !search_.admits(true)) return false;
-        if (const Verdict verdict = judge_.judge(false); !verdict.what.empty())
+        if (const auto verdict = judge_.judge(false); !verdict.what.empty())
             add_failure(point, verdict);
         return true;
     });
@@ -177,7 +177,11 @@ void MappedExecution::crash_recovery(const MappedPoint& point) {
         search_recovery(point, *recovery, crash);
     else if (!recovery.error().message.empty())
         remark(kInjectionStopped + recovery.error().message);
-    std::memcpy(memory_.data(), image.data(), image.size());
+    // The recovery may have resized its file.
+    if (const auto memory = subject_.workers.image(image.size()))
+        std::memcpy(memory->data(), image.data(), image.size());
+    else
+        judge_.fail(memory.error());
     report_.recovery_seconds +=
         std::chrono::duration<double>(TimeBudget::Clock::now() - begin).count();
 }

@@ -89,7 +89,7 @@ explain::Failure MappedExplainer::failure_of(const MappedPoint& point, const Ver
             .image = point.image,
             .wrong =
                 [this, &verdict, keeps_words, check] {
-                    const Verdict other = judge_.judge(check);
+                    const auto other = judge_.judge(check);
                     const bool is_same =
                         other.kind == verdict.kind &&
                         (!keeps_words || explain::differ_in_data_alone(other.what, verdict.what));

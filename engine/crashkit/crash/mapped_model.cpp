@@ -2,9 +2,11 @@
 
 #include <algorithm>
 #include <cstring>
+#include <sstream>
 
 #include "base/check.hpp"
 #include "base/crc32c.hpp"
+#include "crashkit/crash/printable.hpp"
 #include "crashkit/sim/scheduler.hpp"
 #include "format/layout.hpp"
 
@@ -26,9 +28,6 @@ MappedModel::MappedModel(const Event& attach, OnCrashPoint on_crash_point,
       medium_({memory_.get(), attach.number}, attach.domain) {
     CNB_CHECK(memory_ != nullptr, {"bytes", attach.number});
     std::memset(memory_.get(), 0, attach.number);
-    for (const auto& [range, bytes] : parts_of(attach))
-        std::memcpy(memory_.get() + range.offset, bytes, range.length);
-    shape_ = crc32c(shape_, memory_.get(), attach.number);
     medium_.on_crash_point([this](Site place) { crash_point(text_of(place)); });
 }
 
@@ -53,13 +52,14 @@ Site MappedModel::place_of(const std::string& text) {
 }
 
 void MappedModel::apply(const Event& event) {
-    if (event.kind == Event::Kind::print) {
-        printed_ = event.number;
-        ++acknowledgements_;
-        // The shape omits it: the same workload may print at another moment.
-        if (trace_) trace_->add(Trace::Kind::print, event.text, {}, medium_.pending(), domain());
+    if (event.kind == Event::Kind::content) {
+        CNB_CHECK(!has_content_);
+        for (const auto& [range, bytes] : parts_of(event))
+            std::memcpy(memory_.get() + range.offset, bytes, range.length);
         return;
     }
+    if (!std::exchange(has_content_, true)) shape_ = crc32c(0, live().data(), live().size());
+    if (event.kind == Event::Kind::print) return print(event.bytes);
     sector_bytes_ = event.sector_bytes;
     const Site place = place_of(event.text);
     if (event.kind == Event::Kind::store) apply_store(event, place);
@@ -83,6 +83,21 @@ void MappedModel::apply(const Event& event) {
             if (event.kind != Event::Kind::end || event.number == 0) return;
     }
     crash_point(event.text);
+}
+
+// The shape omits it, because the same workload may print at another moment.
+void MappedModel::print(std::string_view bytes) {
+    constexpr size_t kShownMax = 400;
+    printed_ += bytes.size();
+    ++acknowledgements_;
+    if (!trace_) return;
+    bytes.remove_prefix(bytes.size() - std::min(bytes.size(), kShownMax));
+    std::string text;
+    std::istringstream lines{std::string(bytes)};
+    for (std::string line; std::getline(lines, line);)
+        text += (text.empty() ? "" : "\n") + printable(line);
+    trace_->add(Trace::Kind::print, text.empty() ? "(an empty line)" : text, {}, medium_.pending(),
+                domain());
 }
 
 MappedModel::Range MappedModel::whole_sectors(Range range) const {

@@ -74,6 +74,7 @@ class MappedModel {
     void store(std::span<const Part> parts, sim::Unit::Kind kind, Site place);
     void insert_fix(std::span<const Part> parts, Site place);
     void acknowledge(uint64_t operation);
+    void print(std::string_view bytes);
     void note(sim::Trace::Kind kind, const std::vector<Range>& ranges, Site place);
     void crash_point(const std::string& where);
 
@@ -96,6 +97,7 @@ class MappedModel {
     uint64_t crash_points_ = 0;
     std::optional<Activity> at_last_point_;
     std::optional<Activity> at_last_own_point_;
+    bool has_content_ = false;  // The initial content is complete.
     uint32_t shape_ = 0;
     uint32_t lines_stored_ = 0;
     uint32_t values_stored_ = 0;

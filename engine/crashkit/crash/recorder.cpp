@@ -17,18 +17,17 @@ void Recorder::attach(std::span<const std::byte> memory, std::span<const std::by
                       Domain domain, const char* if_nothing_forces) {
     CNB_CHECK(!is_attached() && memory.size() == before.size() && memory.size() % kPageBytes == 0);
     seen_.assign(before.begin(), before.end());
-    Event event{.kind = Event::Kind::attach,
-                .text = if_nothing_forces,
-                .number = memory.size(),
-                .domain = domain,
-                .build = explain::build_of_program()};
-    static constexpr std::array<std::byte, kPageBytes> kZeros = {};
-    for (uint64_t page = 0; page < before.size(); page += kPageBytes) {
-        if (std::memcmp(&before[page], kZeros.data(), kPageBytes) == 0) continue;
-        event.ranges.push_back({page, kPageBytes});
-        event.bytes.append(reinterpret_cast<const char*>(&before[page]), kPageBytes);
+    emit({.kind = Event::Kind::attach,
+          .text = if_nothing_forces,
+          .number = memory.size(),
+          .domain = domain,
+          .build = explain::build_of_program()});
+    for (uint64_t offset = 0; offset < before.size(); offset += kPageBytes) {
+        static constexpr std::array<char, kPageBytes> kZeros = {};
+        const std::string_view page(reinterpret_cast<const char*>(&before[offset]), kPageBytes);
+        if (page != std::string_view(kZeros.data(), kPageBytes))
+            emit({Event::Kind::content, "", 0, {{offset, kPageBytes}}, std::string(page)});
     }
-    emit(std::move(event));
     memory_ = memory;
 }
 

@@ -148,9 +148,9 @@ int Workers::open_image() const {
 }
 
 Result<std::span<std::byte>> Workers::image(size_t bytes) {
-    if (memory_.size() == bytes) return memory_;
-    if (!memory_.empty())
-        return fail(Errc::io, "the file has another size than before, which is not modelled");
+    std::span<std::byte>& known = memories_[bytes];
+    if (image_bytes_ == bytes) return known;
+    if (desk_->state.load() != kNobody) dismiss();  // A worker maps the size that it starts with.
     const int image = open_image();
     if (image < 0)
         return fail(Errc::io,
@@ -158,13 +158,15 @@ Result<std::span<std::byte>> Workers::image(size_t bytes) {
                     "that it did not open (closefrom)?");
     void* memory = MAP_FAILED;
     if (::ftruncate(image, static_cast<off_t>(bytes)) == 0)
-        memory = ::mmap(nullptr, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, image, 0);
+        memory = known.empty()
+                     ? ::mmap(nullptr, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, image, 0)
+                     : known.data();
     const auto mapped =
         memory != MAP_FAILED ? Result<void>() : failed("cannot map memory for images");
     ::close(image);
+    image_bytes_ = mapped ? bytes : 0;
     if (!mapped) return fail(mapped.error());
-    memory_ = {static_cast<std::byte*>(memory), bytes};
-    return memory_;
+    return known = {static_cast<std::byte*>(memory), bytes};
 }
 
 bool Workers::wait_while(uint32_t state, std::chrono::milliseconds time_max) {
@@ -296,7 +298,8 @@ Workers::~Workers() {
             ::waitpid(zygote_, nullptr, __WALL);
     }
     if (desk_ != nullptr) ::munmap(desk_, sizeof(Desk));
-    if (!memory_.empty()) ::munmap(memory_.data(), memory_.size());
+    for (const auto& [bytes, memory] : memories_)
+        if (!memory.empty()) ::munmap(memory.data(), bytes);
     if (is_image(image_)) ::close(image_);
 }
 

@@ -13,6 +13,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <span>
 #include <string>
 #include <utility>
@@ -53,8 +54,8 @@ class Workers {
 
     // Errors: io.
     Result<void> start();
-    // The memory where the next image stands when recover is called. Errors: io, also for a
-    // second size.
+    // The memory of the next images. That of another size must not be touched until it is asked for
+    // again, and then has the same address but not the same content. Errors: io.
     Result<std::span<std::byte>> image(size_t bytes);
     // With `check`: recovers what the recovery left too, and the image a second time.
     // What is not recovered is tried once more, by a new worker, before it counts.
@@ -94,7 +95,8 @@ class Workers {
     struct stat image_file_ = {};
     pid_t zygote_ = -1;
     Desk* desk_ = nullptr;
-    std::span<std::byte> memory_;
+    std::map<size_t, std::span<std::byte>> memories_;  // by size
+    size_t image_bytes_ = 0;
     uint64_t recoveries_ = 0;
     bool hangs_ = false;  // one did, twice
 };

@@ -9,6 +9,7 @@ from pathlib import Path
 from crash_run import CrashRun, IO, OK, PROGRAM, USAGE, VIOLATION
 
 HASH_MAP = os.environ["HASH_MAP"]
+PYTHON = sys.executable + " -S"
 
 PROLOGUE = """
 import mmap, os, sys
@@ -76,6 +77,44 @@ class Search(Mapped):
         again = os.path.join(self.images, "again")
         self.run_python(OK, ROUNDS, check, "--replay", token, "--image", again)
         self.assertEqual(list(Path(again).read_bytes()[:3072:512]), [1, 2, 1, 1, 2, 1])
+
+
+class Recording(Mapped):
+    def test_output_counts_although_its_file_is_truncated(self):
+        """Opening /dev/stdout for writing does that."""
+        check = "[ $(byte 0) -ge $(grep -c ack) ]"
+        acknowledge = "os.system(f'echo ack {n} > /dev/stdout')"
+        for code, steps in ((OK, f"view.flush(); {acknowledge}"),
+                            (VIOLATION, f"{acknowledge}; view.flush()"),
+                            (VIOLATION, "print('ack', n, flush=True); view.flush()")):
+            with self.subTest(steps):
+                self.run_python(code, f"for n in 1, 2, 3: view[0] = n; {steps}\n"
+                                "os.system('echo and that was all of it > /dev/stdout')", check)
+
+    @unittest.skipIf(os.getuid() != 0, "only root becomes another user")
+    def test_a_workload_that_changes_its_user_after_a_sync(self):
+        report = self.report(OK, "view.flush(); os.setuid(65534)" + ROUNDS, "true", images=2)
+        self.assertEqual((report["crash_points"], report["workload_end"]), (5, ""))
+
+    def test_a_recovery_that_resizes_its_image_is_crashed(self):
+        """It marks a move as done together with the move."""
+        script = Path(self.images, "recover.py")
+        for size in 4096, 16384:
+            script.write_text(f"""
+import mmap, os, sys
+os.ftruncate(fd := os.open(sys.argv[1], os.O_RDWR), {size})
+view = mmap.mmap(fd, 4096)
+if view[0] == 2 and view[2048] != 7: sys.exit("moved and not there")
+if view[0] == 1: view[0] = 2; view[2048] = 7; view.flush()""")
+            workload, check = "view[0] = 1; view.flush(); print(1)", f"{PYTHON} {script} $image"
+            done = self.run_python(VIOLATION, workload, check, "--fixes", "0")
+            self.assertIn(", then during recovery: msync", done.stdout)
+            token = done.stdout.split("--replay '")[1].split("'")[0]
+            again = Path(self.images, "again")
+            self.run_python(OK, workload, check, "--replay", token, "--image", again)
+            self.assertEqual(again.read_bytes(), bytes([2]) + bytes(size - 1))
+            notes = Path(self.images, "cinnabar-run").iterdir()
+            self.assertFalse(any(map(Path.is_dir, notes)), "another user could not clear it")
 
 
 class MixedIo(Mapped):

@@ -1,6 +1,7 @@
 #include "run_mapped.hpp"
 
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -8,12 +9,10 @@
 #include <filesystem>
 #include <fstream>
 #include <memory>
-#include <sstream>
 
 #include "command_verdict.hpp"
 #include "crashkit/crash/file_before.hpp"
 #include "crashkit/crash/mapped_subject.hpp"
-#include "crashkit/crash/printable.hpp"
 #include "crashkit/explain/image_file.hpp"
 #include "descendants.hpp"
 #include "harness/progress.hpp"
@@ -31,34 +30,29 @@ using crash::Event;
 constexpr uint64_t kMappedSearchSeconds = 60;
 constexpr const char* kLeftNote = "left.txt";  // the mark of the file at the end of the last run
 
-// The output's new part, as a page shows it.
-std::string text_of_output(std::string_view bytes) {
-    constexpr size_t kBytesMax = 400;
-    bytes.remove_prefix(bytes.size() - std::min(bytes.size(), kBytesMax));
-    std::string text;
-    std::istringstream lines{std::string(bytes)};
-    for (std::string line; std::getline(lines, line);)
-        text += (text.empty() ? "" : "\n") + crash::printable(line);
-    return text.empty() ? "(an empty line)" : text;
+void clear(const Notes& notes) {
+    std::error_code ignored;
+    const auto folder = std::filesystem::path(notes.prefix).parent_path();
+    for (const auto& entry : std::filesystem::directory_iterator(folder, ignored))
+        if (entry.path().native().starts_with(notes.prefix)) ::unlink(entry.path().c_str());
 }
 
 // The recording that a program has left in a folder of notes. It is removed with this object.
 class MappedRecording {
   public:
-    explicit MappedRecording(const Notes& notes)
-        : path_(notes.path_of(kRecordingNote)), output_(notes.read(kOutputNote).value_or("")) {
-        bool has_printed = false;
+    explicit MappedRecording(const Notes& notes) : path_(notes.path_of(kRecordingNote)) {
         (void)play([&](const Event& event) {
             is_empty_ = false;
-            has_printed = has_printed || event.kind == Event::Kind::print;
+            if (event.kind == Event::Kind::print) output_ += event.bytes;
             has_ended_ = has_ended_ || event.kind == Event::Kind::end;
-            if (event.kind == Event::Kind::fence) is_output_late_ = !has_printed;
+            if (event.kind == Event::Kind::fence) is_output_late_ = output_.empty();
         });
     }
-    ~MappedRecording() { ::unlink(path_.c_str()); }
+    ~MappedRecording() { remove(); }
     MappedRecording(const MappedRecording&) = delete;
     MappedRecording& operator=(const MappedRecording&) = delete;
 
+    void remove() const { ::unlink(path_.c_str()); }
     bool exists() const { return ::access(path_.c_str(), F_OK) == 0; }
     bool has_ended() const { return has_ended_; }
     bool is_output_late() const { return is_output_late_; }
@@ -71,19 +65,14 @@ class MappedRecording {
 
     Result<void> play(const crash::Sink& sink) const {
         std::ifstream file(path_, std::ios::binary);
-        size_t printed = 0;
-        crash::play_recording(file, [&](const Event& event) {
-            if (event.kind != Event::Kind::print) return sink(event);
-            const size_t begin = std::exchange(printed, std::min(event.number, output_.size()));
-            sink({event.kind, text_of_output({&output_[begin], printed - begin}), printed});
-        });
+        crash::play_recording(file, sink);
         if (file.eof()) return {};
         return fail(Errc::io, "'" + path_ + "' cannot be read");
     }
 
   private:
     const std::string path_;
-    const std::string output_;
+    std::string output_;
     bool is_empty_ = true;
     bool has_ended_ = false;
     bool is_output_late_ = false;  // There was a fence, and no output before the last.
@@ -133,9 +122,9 @@ class CommandTest {
     // It runs where the other recoveries run, so a path that it stores stays valid. The worker
     // creates its own file there again.
     Result<crash::Play> record_recovery(std::span<const std::byte> image) {
-        const Notes notes{request_.notes().path_of("inside")};
+        const Notes notes{request_.notes().path_of("inside.")};
         const std::string path = request_.image_folder + "/cinnabar-image";
-        if (const auto cleared = clear(notes); !cleared) return fail(cleared.error());
+        clear(notes);
         ::unlink(path.c_str());
         if (const auto written = explain::write_image(path, image); !written)
             return fail(written.error());
@@ -204,14 +193,22 @@ Result<std::string> record_workload(const RunRequest& request) {
 }
 
 Result<void> begin_run(const RunRequest& request) {
-    std::error_code ignored;
-    for (const std::string& folder : {request.notes().folder, request.before_folder()})
-        if (std::filesystem::is_symlink(folder, ignored))
+    std::error_code error;
+    for (const std::string& folder : {request.notes_folder(), request.before_folder()})
+        if (std::filesystem::is_symlink(folder, error))
             return fail(
                 Errc::io,
                 "'" + folder + "' is a symbolic link; this command does not replace its target");
-    if (auto cleared = clear(request.notes()); !cleared) return cleared;
-    return explain::write_image(request.notes().path_of(kOutputNote), {});
+    const std::string folder = request.notes_folder(),
+                      output = request.notes().path_of(kOutputNote);
+    std::filesystem::create_directory(folder, error);
+    if (error) return fail(Errc::io, "'" + folder + "' cannot be created: " + error.message());
+    clear(request.notes());
+    if (auto created = explain::write_image(output, {}); !created) return created;
+    // A workload that becomes another user needs to write the folder, and to read its output.
+    if (struct stat status = {}; ::stat(folder.c_str(), &status) == 0)
+        ::chmod(output.c_str(), S_IRUSR | S_IWUSR | (status.st_mode & (S_IWGRP | S_IWOTH)) << 1);
+    return {};
 }
 
 Result<void> check_recorded(const RunRequest& request, const Result<std::string>& ending,
@@ -275,9 +272,11 @@ void add_remarks(const RunRequest& request, const MappedRecording& recording,
               "a process that the workload forked after mapping the file also flushes it, which is "
               "not traced: flush from one process only");
     if (!report.clean() || !report.workload_end.empty()) return;
-    remark_if(recording.output().empty(),
+    const bool has_printed =
+        !recording.output().empty() || !request.notes().read(kOutputNote).value_or("").empty();
+    remark_if(!has_printed,
               "the workload printed nothing, so no image was checked against an acknowledgement");
-    remark_if(!recording.output().empty() && recording.is_output_late(),
+    remark_if(has_printed && recording.is_output_late(),
               "all output of the workload came after its last crash point: is its output buffered? "
               "(fflush; python3 -u)");
 }
@@ -299,6 +298,7 @@ Result<crash::Report> test_file(const RunRequest& request) {
     const auto other_files = side_files.remark(request.notes().read(kPathNote).value_or(""));
     auto report = search(request, recording);
     if (!report) return report;
+    recording.remove();  // The copy of the file may need its space.
     report->workload_end = *ending;
     if (!recording.has_ended())
         report->workload_end =

@@ -33,7 +33,7 @@ Result<std::string> find_preload() {
 
 void become_recorded(const Recorded& program, const std::string& preload) {
     ::setenv(kFileVariable, program.file.c_str(), 1);
-    ::setenv(kNotesVariable, program.notes.folder.c_str(), 1);
+    ::setenv(kNotesVariable, program.notes.prefix.c_str(), 1);
     ::setenv(kSectorVariable, std::to_string(program.sector_bytes).c_str(), 1);
     const char* others = std::getenv("LD_PRELOAD");
     ::setenv("LD_PRELOAD", (preload + (others == nullptr ? "" : ":" + std::string(others))).c_str(),
@@ -137,16 +137,6 @@ std::string RunRequest::command_of(const std::string& line, size_t violation) co
     text += workload.empty() ? "" : " --";
     for (const std::string& word : workload) text += " " + shell_word(word);
     return text;
-}
-
-Result<void> clear(const Notes& notes) {
-    std::error_code error;
-    std::filesystem::create_directory(notes.folder, error);
-    if (error)
-        return fail(Errc::io, "'" + notes.folder + "' cannot be created: " + error.message());
-    for (const auto& entry : std::filesystem::directory_iterator(notes.folder, error))
-        ::unlink(entry.path().c_str());
-    return {};
 }
 
 Result<std::string> record(const Recorded& program) {

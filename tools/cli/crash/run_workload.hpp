@@ -49,7 +49,8 @@ struct RunRequest {
     std::vector<std::string> workload;
 
     crash::Options search_options() const;
-    Notes notes() const { return {image_folder + "/cinnabar-run"}; }
+    std::string notes_folder() const { return image_folder + "/cinnabar-run"; }
+    Notes notes() const { return {notes_folder() + "/"}; }
     // Where the file is kept as it was before the run, for a replay.
     std::string before_folder() const { return image_folder + "/cinnabar-before"; }
     // What gives the image of a replay line, for a shell. Violations are numbered from 0.
@@ -60,9 +61,6 @@ struct RunRequest {
 std::chrono::milliseconds duration_of(uint64_t seconds);
 // In a child: becomes the command, or says why it cannot and exits with 127.
 [[noreturn]] void execute(const std::vector<std::string>& command);
-
-// Creates the folder, or removes the files in it. Errors: io.
-Result<void> clear(const Notes& notes);
 
 // A program that is recorded with the preloaded library.
 struct Recorded {

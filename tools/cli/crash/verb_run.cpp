@@ -41,7 +41,7 @@ Result<void> check(const RunRequest& verb) {
     const auto is_in = [&](const std::string& own) {
         return !own.empty() && (file == resolved(own) || file.parent_path() == resolved(own));
     };
-    for (const std::string& own : {verb.image_folder, verb.notes().folder, verb.before_folder()})
+    for (const std::string& own : {verb.image_folder, verb.notes_folder(), verb.before_folder()})
         if (is_in(own))
             return fail(Errc::invalid_argument,
                         "--image-dir: '" + verb.file +

@@ -8,15 +8,15 @@
 
 namespace cinnabar::tool {
 
-// The environment of the preloaded library: the file that is mapped, the folder of the notes below,
+// The environment of the preloaded library: the file that is mapped, the prefix of the notes below,
 // and the unit in which a file on a disk tears.
 inline constexpr const char* kFileVariable = "CINNABAR_CRASH_FILE";
 inline constexpr const char* kNotesVariable = "CINNABAR_CRASH_NOTES";
 inline constexpr const char* kSectorVariable = "CINNABAR_CRASH_SECTOR_BYTES";
 
-// The standard output of a workload. A print event has its length.
+// The standard output of a workload.
 inline constexpr const char* kOutputNote = "acknowledged";
-// The events of the first program that maps the file. It is empty if a write has failed.
+// The events of the first program that maps the file. After a failed write it is emptied.
 inline constexpr const char* kRecordingNote = "recording";
 // That program locks this one until it ends.
 inline constexpr const char* kLockNote = "mapped";
@@ -29,9 +29,9 @@ inline constexpr const char* kSecondNote = "second.txt";
 inline constexpr const char* kChildNote = "child.txt";
 
 struct Notes {
-    std::string folder;
+    std::string prefix;  // A folder, a slash, and perhaps the start of a name.
 
-    std::string path_of(const char* name) const { return folder + "/" + name; }
+    std::string path_of(const char* name) const { return prefix + name; }
     // It returns nothing if there is no such note.
     std::optional<std::string> read(const char* name) const {
         std::ifstream file(path_of(name), std::ios::binary);

@@ -6,11 +6,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <array>
 #include <atomic>
 #include <cerrno>
 #include <cstdio>
 #include <cstdlib>
 #include <string>
+#include <utility>
 
 #include "crashkit/crash/foreign.hpp"
 #include "notes.hpp"
@@ -24,6 +27,34 @@ std::string setting(const char* name) {
     const char* value = std::getenv(name);
     return value == nullptr ? "" : value;
 }
+
+// It stays open, because the program may give up its user, its root or all free descriptors. But
+// the program may also close it, and reuse its number.
+class KeptFile {
+  public:
+    KeptFile(std::string path, int flags) : path_(std::move(path)), flags_(flags | O_CLOEXEC) {}
+
+    const std::string& path() const { return path_; }
+    // Returns -1 and sets errno if it cannot be opened.
+    int get(int more_flags = 0) {
+        struct stat now = {};
+        if (::fstat(file_, &now) == 0 && now.st_ino == opened_.st_ino &&
+            now.st_dev == opened_.st_dev)
+            return file_;
+        // It must not take the number of a closed standard descriptor.
+        const int low = ::open(path_.c_str(), flags_ | more_flags, 0600);
+        file_ = low < 0 ? -1 : ::fcntl(low, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+        if (low >= 0) ::close(low);
+        if (file_ >= 0) ::fstat(file_, &opened_);
+        return file_;
+    }
+
+  private:
+    const std::string path_;
+    const int flags_;
+    int file_ = -1;
+    struct stat opened_ = {};
+};
 
 // It is never destroyed, because a thread that outlives main() may still use it.
 class Preloaded {
@@ -65,51 +96,76 @@ class Preloaded {
             notes_.write(kTogetherNote);
             return false;
         }
-        const int file = ::open(recording_.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-        if (file < 0 && errno == EEXIST) notes_.write(kSecondNote);
-        if (file < 0 && errno != EEXIST) std::perror(("cinnabar: " + recording_).c_str());
-        if (file >= 0) ::close(file);
-        return is_recording_ = file >= 0;
+        is_recording_ = recording_.get(O_CREAT | O_EXCL) >= 0;
+        if (!is_recording_) errno == EEXIST ? notes_.write(kSecondNote) : give_up(recording_);
+        return is_recording_;
     }
 
     void record(const Event& event) {
         if (!is_recording_) return;
-        struct stat output = {};
         if (event.kind == Event::Kind::attach) {
             notes_.write(kPathNote, foreign_.mapped_path());
             notes_.write(kBeganNote, foreign_.began_with());
-        } else if (event.kind < Event::Kind::problem && ::stat(output_.c_str(), &output) == 0 &&
-                   output.st_size > printed_) {
-            printed_ = output.st_size;
-            append({Event::Kind::print, "", static_cast<uint64_t>(printed_)});
         }
+        if (event.kind > Event::Kind::content && event.kind < Event::Kind::problem)
+            if (std::string bytes = new_output(); !bytes.empty())
+                append({.kind = Event::Kind::print, .bytes = std::move(bytes)});
         append(event);
     }
 
-    // The program may close any descriptor that stays open, and reuse its number.
+    // Opening /dev/stdout anew may truncate the file, and then all its content is new. A recovery
+    // command has no such file.
+    std::string new_output() {
+        constexpr size_t kTailBytes = 256;
+        const int file = output_.get();
+        if (file < 0 && errno != ENOENT) give_up(output_);
+        const auto read_from = [file](size_t offset) {
+            std::string bytes;
+            std::array<char, 1024> part;
+            for (ssize_t length = 0;
+                 (length = ::pread(file, part.data(), part.size(),
+                                   static_cast<off_t>(offset + bytes.size()))) > 0;)
+                bytes.append(part.data(), static_cast<size_t>(length));
+            return bytes;
+        };
+        std::string bytes = read_from(printed_ - tail_.size());
+        if (!bytes.starts_with(tail_)) {
+            tail_.clear();
+            printed_ = 0;
+            bytes = read_from(0);
+        }
+        std::string added = bytes.substr(tail_.size());
+        printed_ += added.size();
+        tail_ = bytes.substr(bytes.size() - std::min(bytes.size(), kTailBytes));
+        return added;
+    }
+
     void append(const Event& event) {
         const std::string bytes = encoded(event);
-        const int file = ::open(recording_.c_str(), O_WRONLY | O_APPEND | O_CLOEXEC);
-        size_t done = 0;
-        for (ssize_t part = 1; is_recording_ && part > 0 && done < bytes.size();) {
-            part = TEMP_FAILURE_RETRY(::write(file, &bytes[done], bytes.size() - done));
-            done += part > 0 ? static_cast<size_t>(part) : 0;
+        for (size_t done = 0; is_recording_ && done < bytes.size();) {
+            const int file = recording_.get();
+            const ssize_t part =
+                file < 0 ? -1
+                         : TEMP_FAILURE_RETRY(::write(file, &bytes[done], bytes.size() - done));
+            if (part <= 0) return give_up(recording_);
+            done += static_cast<size_t>(part);
         }
-        if (done < bytes.size() && is_recording_.exchange(false)) {
-            std::perror(("cinnabar: " + recording_).c_str());
-            (void)::truncate(recording_.c_str(), 0);
-        }
-        if (file >= 0) ::close(file);
+    }
+
+    void give_up(const KeptFile& failed) {
+        std::perror(("cinnabar: " + failed.path()).c_str());
+        if (is_recording_.exchange(false)) (void)::ftruncate(recording_.get(), 0);
     }
 
     const pid_t process_ = ::getpid();
     const std::string file_ = setting(kFileVariable);
     const Notes notes_{setting(kNotesVariable)};
     const uint64_t sector_bytes_ = std::strtoull(setting(kSectorVariable).c_str(), nullptr, 10);
-    const std::string recording_ = notes_.path_of(kRecordingNote);
-    const std::string output_ = notes_.path_of(kOutputNote);
+    KeptFile recording_{notes_.path_of(kRecordingNote), O_WRONLY | O_APPEND};
+    KeptFile output_{notes_.path_of(kOutputNote), O_RDONLY};
     std::atomic<bool> is_recording_ = false;
-    off_t printed_ = 0;
+    size_t printed_ = 0;  // the length of that file
+    std::string tail_;    // its last bytes
     crash::Recorder recorder_{[this](const Event& event) { record(event); }};
     crash::Foreign foreign_;
 };
