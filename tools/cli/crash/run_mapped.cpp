@@ -170,19 +170,18 @@ class CommandTest {
 // Returns how the workload has ended, if not well.
 Result<std::string> record_workload(const RunRequest& request) {
     const Notes notes = request.notes();
-    const auto ending = record({.become =
-                                    [&] {
-                                        const int output =
-                                            ::open(notes.path_of(kOutputNote).c_str(),
-                                                   O_WRONLY | O_APPEND | O_CLOEXEC);
-                                        ::dup2(output, STDOUT_FILENO);
-                                        execute(request.workload);
-                                    },
-                                .file = request.file,
-                                .notes = notes,
-                                .sector_bytes = request.sector_bytes,
-                                .time_max = duration_of(request.workload_seconds),
-                                .waits_for_descendants = true});
+    auto ending = record({.become =
+                              [&] {
+                                  const int output = ::open(notes.path_of(kOutputNote).c_str(),
+                                                            O_WRONLY | O_APPEND | O_CLOEXEC);
+                                  ::dup2(output, STDOUT_FILENO);
+                                  execute(request.workload);
+                              },
+                          .file = request.file,
+                          .notes = notes,
+                          .sector_bytes = request.sector_bytes,
+                          .time_max = duration_of(request.workload_seconds),
+                          .waits_for_descendants = true});
     notes.write(kLeftNote, crash::FileBefore(request.file).mark());
     if (notes.read(kTogetherNote))
         return fail(Errc::invalid_argument,
