@@ -13,9 +13,7 @@ void each_field(Event& value, auto& each) {
 }
 
 std::string encoded(const Event& event) {
-    FieldWriter write;
-    write(event);
-    return MessageWriter().add(write.message.bytes()).bytes();
+    return packed(packed(event));  // The outer one adds the length.
 }
 
 void play_recording(std::istream& recording, const Sink& sink) {
@@ -24,11 +22,8 @@ void play_recording(std::istream& recording, const Sink& sink) {
         bytes.resize(length);
         return !recording.read(bytes.data(), std::ssize(bytes)).fail();
     };
-    while (read(sizeof(uint64_t)) && read(MessageReader(bytes).number())) {
-        Event event;
-        FieldReader{MessageReader(bytes)}(event);
-        sink(event);
-    }
+    while (read(sizeof(size_t)) && read(FieldReader{bytes}.next<size_t>()))
+        sink(FieldReader{bytes}.next<Event>());
 }
 
 }  // namespace cinnabar::crash

@@ -58,21 +58,6 @@ constexpr uint32_t kJobsMax = 256;
 
 // The driver sends lines of progress. An empty line is followed by the length of the result, and
 // the result.
-std::string encoded(const Result<Report>& result) {
-    FieldWriter write;
-    result ? write(0, *result) : write(result.error().code, result.error().message);
-    return write.message.bytes();
-}
-
-Result<Report> decoded(std::string_view bytes) {
-    FieldReader take{MessageReader(bytes)};
-    if (const uint64_t code = take.message.number(); code != 0)
-        return fail(static_cast<Errc>(code), take.message.text());
-    Report report;
-    take(report);
-    return report;
-}
-
 [[noreturn]] void be_driver(const Places& places, Subject& subject, const DirectoryOptions& options,
                             pid_t parent, int caller,
                             const std::atomic<bool>& is_stopped) noexcept {
@@ -87,8 +72,7 @@ Result<Report> decoded(std::string_view bytes) {
         return !is_stopped && !is_orphan;
     };
     const auto result = caught<Report>([&] { return run_here(places, subject, options, goes_on); });
-    if (::getppid() == parent)
-        write_all(caller, "\n" + MessageWriter().add(encoded(result)).bytes());
+    if (::getppid() == parent) write_all(caller, "\n" + packed(packed(result)));
     std::fflush(nullptr);
     ::_exit(0);
 }
@@ -114,8 +98,8 @@ Result<Report> receive(pid_t driver, int pipe, const DirectoryOptions& options,
         if (options.on_progress && !options.on_progress(progress)) is_stopped = true;
     }
     const std::string result =
-        received.empty() ? "" : MessageReader(std::string_view(received).substr(1)).text();
-    if (!result.empty() && WIFEXITED(status)) return decoded(result);
+        received.empty() ? "" : FieldReader{received.substr(1)}.next<std::string>();
+    if (!result.empty() && WIFEXITED(status)) return FieldReader{result}.next<Result<Report>>();
     return fail(Errc::io,
                 std::string("the process that runs the oracle ended without a report") +
                     (WIFSIGNALED(status) ? std::string(": ") + ::strsignal(WTERMSIG(status)) : ""));

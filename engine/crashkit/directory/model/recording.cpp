@@ -62,9 +62,7 @@ uint32_t checksum_of_contents(const SectorStore& store) {
 }
 
 std::string description_of(const Recording& recording) {
-    FieldWriter write;
-    write(recording.store.sector_bytes(), checksum_of_contents(recording.store), recording);
-    return write.message.bytes();
+    return packed(recording.store.sector_bytes(), checksum_of_contents(recording.store), recording);
 }
 
 // The indexes of the calls in their new order.
@@ -132,11 +130,7 @@ void save(const Recording& recording, const std::string& path) {
     std::error_code ignored;
     using std::filesystem::perms;
     std::filesystem::permissions(path, perms::owner_read | perms::owner_write, ignored);
-    file << MessageWriter()
-                .add(explain::build_of_program())
-                .add(description.size())
-                .add(checksum_of_bytes(description))
-                .bytes()
+    file << packed(explain::build_of_program(), description.size(), checksum_of_bytes(description))
          << description;
     for (ContentId id = 1; id < recording.store.size(); ++id) file << recording.store[id];
     file.close();
@@ -161,21 +155,22 @@ Recording load(const std::string& path) {
     const auto read = [&](std::string& bytes) {
         return !file.read(bytes.data(), static_cast<std::streamsize>(bytes.size())).fail();
     };
-    std::string header(3 * sizeof(uint64_t), '\0');
+    uint32_t build = 0, checksum = 0;
+    size_t length = 0;
+    std::string header = packed(build, length, checksum);
     check(read(header));
-    MessageReader numbers(header);
-    if (numbers.number() != explain::build_of_program())
+    FieldReader{header}(build, length, checksum);
+    if (build != explain::build_of_program())
         throw Failed(Errc::invalid_argument,
                      in_quotes(path) +
                          " was not recorded by this build of the program; use the "
                          "build that made it, or run the workload again");
-    const uint64_t length = numbers.number();
     check(length <= std::filesystem::file_size(path));
     std::string description(length, '\0');
-    check(read(description) && checksum_of_bytes(description) == numbers.number());
+    check(read(description) && checksum_of_bytes(description) == checksum);
 
-    FieldReader take{MessageReader(description)};
-    Recording recording(take.message.number());
+    FieldReader take{description};
+    Recording recording(take.next<uint64_t>());
     uint32_t contents = 0;
     take(contents, recording);
     for (std::string sector(recording.store.sector_bytes(), '\0'); read(sector);)

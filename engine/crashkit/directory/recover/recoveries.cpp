@@ -28,7 +28,7 @@ Recoveries::Slot::Slot(const Context& context, const Recording& recording, Subje
                        uint32_t number)
     : image(recording, image_path(context.places, number),
             new_spare_directory(context.places, number)),
-      worker(context, recording, subject, number) {}
+      worker(start_recovery_worker(context, recording, subject, number)) {}
 
 Recoveries::Recoveries(Context& context, const Recording& recording, Subject& subject,
                        uint32_t jobs, std::optional<bool> may_refuse)
@@ -107,7 +107,7 @@ void Recoveries::start(Run& run, const DirectoryState& state, std::string_view p
             "the system does not let the images keep the " + refused +
             " of the directory's files; run as root, with an image directory on the same "
             "kind of file system");
-    slot.worker.start(printed);
+    slot.worker.channel().send(printed);
     slot.run = &run;
     run.is_started = true;
     if (++running_ == 1) return;
@@ -119,15 +119,14 @@ void Recoveries::finish_one() {
     CNB_CHECK(running_ > 0);
     std::vector<const os::WorkerProcess*> workers;
     workers.reserve(slots_.size());
-    for (const Slot& slot : slots_)
-        workers.push_back(slot.run == nullptr ? nullptr : &slot.worker.process());
+    for (const Slot& slot : slots_) workers.push_back(slot.run == nullptr ? nullptr : &slot.worker);
     std::optional<size_t> ready;
     while (!ready) {
         if (!context_.goes_on()) throw Stopped();
         ready = os::wait_for_any(workers, kRecoveryPollTime);
     }
     Slot& slot = *std::next(slots_.begin(), static_cast<ptrdiff_t>(*ready));
-    Recovered recovered = slot.worker.finish();
+    Recovered recovered = receive_recovered(slot.worker);
     slot.image.invalidate(recovered.changes);
     // A store through a mapping need not change a file's time, so a likely hand-over counts too.
     if (!context_.has_outside_checker &&

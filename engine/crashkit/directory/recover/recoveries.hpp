@@ -59,7 +59,7 @@ class Recoveries {
         Slot(const Context& context, const Recording& recording, Subject& subject, uint32_t number);
 
         DirectoryImage image;
-        RecoveryWorker worker;
+        os::WorkerProcess worker;
         Run* run = nullptr;
     };
     // It is destroyed after the workers.

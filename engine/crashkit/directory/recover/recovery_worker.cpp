@@ -104,34 +104,20 @@ void serve(const Context& context, const Recording& recording, Subject& subject,
     const std::string image = image_path(context.places, slot);
     while (const auto printed = driver.receive()) {
         RecoveryWatch watch(context.places.directory, recording, image);
-        const auto ending = caught<Ending>([&] {
-            return context.tracer.run({.body =
-                                           [&](int output) {
-                                               return run_recovery(context, subject, slot, *printed,
-                                                                   output);
-                                           },
-                                       .watched = image,
-                                       .filter = filter,
-                                       .time_max = context.options.search.recovery_time_max,
-                                       .goes_on = [] { return true; }},
-                                      watch);
-        });
-        watch.recovered.ending = ending.value_or(Ending());
-        FieldWriter write;
-        write(ending.has_value());
-        ending ? write(watch.recovered) : write(ending.error().code, ending.error().message);
-        driver.send(write.message.bytes());
+        const auto recover = [&](int output) {
+            return run_recovery(context, subject, slot, *printed, output);
+        };
+        driver.send(packed(caught<Recovered>([&] {
+            watch.recovered.ending =
+                context.tracer.run({.body = recover,
+                                    .watched = image,
+                                    .filter = filter,
+                                    .time_max = context.options.search.recovery_time_max,
+                                    .goes_on = [] { return true; }},
+                                   watch);
+            return std::move(watch.recovered);
+        })));
     }
-}
-
-os::WorkerProcess start_worker(const Context& context, const Recording& recording, Subject& subject,
-                               uint32_t slot) {
-    const Filter filter(Traced::recovery);
-    auto worker = os::WorkerProcess::start([&](const os::Channel& driver) {
-        serve(context, recording, subject, slot, filter, driver);
-    });
-    if (!worker) throw Failed(Errc::io, worker.error().message);
-    return std::move(*worker);
 }
 
 }  // namespace
@@ -150,21 +136,22 @@ int run_recovery(const Context& context, Subject& subject, uint32_t slot, std::s
     return subject.recover(image_path(context.places, slot), printed, output);
 }
 
-RecoveryWorker::RecoveryWorker(const Context& context, const Recording& recording, Subject& subject,
-                               uint32_t slot)
-    : worker_(start_worker(context, recording, subject, slot)) {}
+os::WorkerProcess start_recovery_worker(const Context& context, const Recording& recording,
+                                        Subject& subject, uint32_t slot) {
+    const Filter filter(Traced::recovery);
+    auto worker = os::WorkerProcess::start([&](const os::Channel& driver) {
+        serve(context, recording, subject, slot, filter, driver);
+    });
+    if (!worker) throw Failed(Errc::io, worker.error().message);
+    return std::move(*worker);
+}
 
-Recovered RecoveryWorker::finish() {
-    const auto reply = worker_.channel().receive();
+Recovered receive_recovered(const os::WorkerProcess& worker) {
+    const auto reply = worker.channel().receive();
     if (!reply) throw Failed(Errc::io, "the process that traces the recoveries has died");
-    FieldReader take{MessageReader(*reply)};
-    if (take.message.number() == 0) {
-        const auto code = static_cast<Errc>(take.message.number());
-        throw Failed(code, take.message.text());
-    }
-    Recovered recovered;
-    take(recovered);
-    return recovered;
+    auto recovered = FieldReader{*reply}.next<Result<Recovered>>();
+    if (!recovered) throw Failed(recovered.error().code, recovered.error().message);
+    return std::move(*recovered);
 }
 
 }  // namespace cinnabar::crash::directory

@@ -29,20 +29,10 @@ std::string image_path(const Places& places, uint32_t slot);
 int run_recovery(const Context& context, Subject& subject, uint32_t slot, std::string_view printed,
                  int output);
 
-// Its functions throw Failed. The destructor kills the process, and with it the recovery, which
-// the owner reaps.
-class RecoveryWorker {
-  public:
-    RecoveryWorker(const Context& context, const Recording& recording, Subject& subject,
-                   uint32_t slot);
-
-    void start(std::string_view printed) { worker_.channel().send(printed); }
-    // It sends a message when the recovery has ended.
-    const os::WorkerProcess& process() const { return worker_; }
-    Recovered finish();
-
-  private:
-    os::WorkerProcess worker_;
-};
+// The worker runs one recovery for each message, which holds the workload's output so far. A
+// recovery is killed with its worker, and the owner reaps it. Both functions throw Failed.
+os::WorkerProcess start_recovery_worker(const Context& context, const Recording& recording,
+                                        Subject& subject, uint32_t slot);
+Recovered receive_recovered(const os::WorkerProcess& worker);
 
 }  // namespace cinnabar::crash::directory
