@@ -12,14 +12,12 @@ namespace cinnabar::crash {
 namespace {
 
 // Between processes: not the private form of the call.
-template <class Word>
-void wake_all(const std::atomic<Word>& word) {
+void wake_all(const std::atomic<uint32_t>& word) {
     static_assert(sizeof word == sizeof(uint32_t));
     ::syscall(SYS_futex, &word, FUTEX_WAKE, INT32_MAX, nullptr, nullptr, 0);
 }
 
-template <class Word>
-void sleep_while(const std::atomic<Word>& word, Word is, std::chrono::nanoseconds time) {
+void sleep_while(const std::atomic<uint32_t>& word, uint32_t is, std::chrono::nanoseconds time) {
     struct timespec timeout = {};
     timeout.tv_sec = static_cast<time_t>(time.count() / 1'000'000'000);
     timeout.tv_nsec = static_cast<long>(time.count() % 1'000'000'000);
@@ -36,16 +34,6 @@ const char* words_of(Phase phase) {
         case Phase::recorded: return "recovery, rerun to inject a power failure into it,";
     }
     return "";
-}
-
-void Desk::give(Order next) {
-    order.store(next);
-    wake_all(order);
-}
-
-Order Desk::take_order(std::chrono::seconds time_max) {
-    sleep_while(order, Order::none, time_max);
-    return order.exchange(Order::none);
 }
 
 bool Desk::change(uint32_t from, uint32_t to) {

@@ -15,6 +15,7 @@ namespace cinnabar::crash {
 
 enum DeskState : uint32_t {
     kNobody,   // there is no worker
+    kOrdered,  // The zygote is to start one.
     kIdle,     // a worker waits
     kRequest,  // the worker recovers
     kReply,    // its outcome is to be read
@@ -23,7 +24,7 @@ enum DeskState : uint32_t {
 };
 
 // What the zygote is to fork.
-enum class Order : uint32_t { none, worker, recorder };
+enum class Order : uint32_t { worker, recorder };
 
 // What a worker is about, for whoever finds it dead.
 enum class Phase : uint32_t { first, again, repeat, recorded };
@@ -33,7 +34,7 @@ struct Desk {
     static constexpr size_t kTextMax = size_t{16} << 20;
 
     std::atomic<uint32_t> state{kNobody};
-    std::atomic<Order> order{Order::none};
+    Order order = Order::worker;
     // Of the request.
     bool check = false;
     bool tell_written = false;
@@ -64,9 +65,6 @@ struct Desk {
     // Until the word is this one: of a process that is killed where it never will be. False: the
     // desk is closed, by who may not kill (he is another user by now).
     bool wait_for(uint32_t wanted) const;
-    // Of whoever asks, and of the zygote, which waits for it so long; none: there was none.
-    void give(Order next);
-    Order take_order(std::chrono::seconds time_max);
 };
 
 }  // namespace cinnabar::crash

@@ -100,10 +100,12 @@ void Workers::be_zygote(pid_t parent) {
     ::signal(SIGCHLD, SIG_DFL);  // where it is ignored nobody learns how a child ended
     // Handlers of signals are the caller's still: each call may be interrupted.
     for (;;) {
-        const Order order = desk_->take_order(std::chrono::seconds(1));
-        // Of a parent that has become another user's process no signal tells.
-        if (order == Order::none && ::getppid() != parent) ::_exit(0);
-        if (order == Order::none) continue;
+        if (const uint32_t state = desk_->state.load(); state != kOrdered) {
+            // No signal reports the end of a parent that has changed its user.
+            if (!wait_while(state, std::chrono::seconds(1)) && ::getppid() != parent) ::_exit(0);
+            continue;
+        }
+        const Order order = desk_->order;
         const pid_t before = desk_->worker.load();
         if (before > 0) TEMP_FAILURE_RETRY(::waitpid(before, nullptr, 0));
         // Without the handlers of fork: some wait for threads that this process does not have, as
@@ -175,9 +177,9 @@ bool Workers::wait_while(uint32_t state, std::chrono::milliseconds time_max) {
 
 Result<void> Workers::hire(Order order) {
     if (desk_->state.load() == kIdle) return {};
-    desk_->set(kNobody);
-    desk_->give(order);
-    if (!wait_while(kNobody, kPatience) || desk_->worker.load() <= 0)
+    desk_->order = order;
+    desk_->set(kOrdered);
+    if (!wait_while(kOrdered, kPatience) || desk_->worker.load() <= 0)
         return fail(Errc::io, "cannot start a recovery process");
     return {};
 }
