@@ -6,6 +6,7 @@
 #include <cmath>
 #include <utility>
 
+#include "crashkit/explain/image_file.hpp"
 #include "crashkit/explain/page.hpp"
 #include "crashkit/explain/violation.hpp"
 
@@ -64,7 +65,8 @@ Violation write_files(const Explanation& found, size_t index, const Options& opt
         shown.replay = replay;
         const std::string path = new_path(options.page_folder, ".html");
         const std::string page = explain::page_of(shown, found.finding, *found.trace);
-        explain::note_file(explain::write_page(path, page), path, &Violation::page_file, violation);
+        explain::note_file(explain::write_file(path, std::as_bytes(std::span(page)), DEFFILEMODE),
+                           path, &Violation::page_file, violation);
     }
     return violation;
 }

@@ -14,10 +14,10 @@
 #include <cstring>
 #include <filesystem>
 #include <fstream>
-#include <iterator>
 
 #include "crashkit/crash/code_place.hpp"
 #include "crashkit/crash/file_before.hpp"
+#include "crashkit/explain/image_file.hpp"
 #include "format/layout.hpp"
 
 namespace cinnabar::crash {
@@ -42,15 +42,6 @@ class WithoutSignals {
   private:
     sigset_t before_ = {};
 };
-
-bool is_same(const struct stat& one, const struct stat& other) {
-    return one.st_ino == other.st_ino && one.st_dev == other.st_dev;
-}
-
-std::string bytes_of(const std::string& path) {
-    std::ifstream file(path, std::ios::binary);
-    return {std::istreambuf_iterator<char>(file), std::istreambuf_iterator<char>()};
-}
 
 // The caller, and where that is a library of PMDK's, who called it.
 std::string text_of(std::vector<void*>::const_iterator frame,
@@ -83,7 +74,7 @@ Foreign::Foreign(const std::string& path, Recorder& recorder)
         number_path_ = path;
     }
     if (std::filesystem::is_regular_file(openable(path_), ignored)) {
-        before_ = bytes_of(openable(path_));
+        before_ = explain::read_file(os::File::open_quietly(openable(path_)));
         (void)::stat(openable(path_).c_str(), &status_before_);
     }
     note_mapped_before();
@@ -131,24 +122,14 @@ void Foreign::note_mapping(int file, const void* at) {
     if (!is_named_so(file)) {
         mapped_elsewhere_[mapped_elsewhere_next_++ % mapped_elsewhere_.size()] = number;
     } else if (!held_.contains(number)) {
-        held_[number] = bytes_in(file, static_cast<size_t>(status.st_size));
+        try {
+            held_[number] = explain::read_file({file, {}});
+        } catch (const std::bad_alloc&) {
+            held_[number].reset();
+        }
         if (const auto mapping = mapping_of(at)) first_mappings_[number] = *mapping;
     }
     is_noting = false;
-}
-
-std::optional<std::string> Foreign::bytes_in(int file, size_t size) {
-    std::string bytes;
-    try {
-        bytes.resize(size);
-    } catch (const std::bad_alloc&) {
-        return std::nullopt;
-    }
-    size_t done = 0;
-    for (ssize_t part = 1; part > 0 && done < size; done += static_cast<size_t>(part))
-        part = std::max<ssize_t>(
-            ::pread(file, bytes.data() + done, size - done, static_cast<off_t>(done)), 0);
-    return bytes;
 }
 
 bool Foreign::is_named_so(int file) const {
@@ -171,7 +152,7 @@ std::optional<std::string> Foreign::held_at_first(const std::string& name) {
         return std::move(noted->second);  // it is asked once
     }
     if (std::ranges::count(mapped_elsewhere_, number) == 0)
-        return before_ && is_same(status_, status_before_) ? *before_ : "";
+        return before_ && os::is_same_file(status_, status_before_) ? *before_ : "";
     give_up("'" + name + "' was renamed after it was mapped, so its earlier flushes and fences " +
             "were not traced: map it again after the rename");
     return std::nullopt;
@@ -229,7 +210,7 @@ bool Foreign::holds_file(int file) {
     struct stat status = {};
     if (::fstat(file, &status) != 0) return false;
     if (::getpid() != process_) {
-        if (found() && child_call_ && is_same(status, status_)) child_call_();
+        if (found() && child_call_ && os::is_same_file(status, status_)) child_call_();
         return false;
     }
     if (given_up_ || is_over_) return false;
@@ -290,9 +271,8 @@ void Foreign::adopt() {
 
 // Where that was done behind the last call that is seen, or by write(2) alone.
 void Foreign::end() {
-    struct stat now = {};
-    if (active() && number_path_.empty() && ::stat(mapped_path_.c_str(), &now) == 0 &&
-        !is_same(now, status_))
+    if (!active() || !number_path_.empty()) return;
+    if (const auto now = os::status_of(mapped_path_); now && !os::is_same_file(now, status_))
         give_up(replaced());
 }
 
@@ -376,7 +356,7 @@ bool Foreign::is_there() {
 // a file of its own in that place.
 std::optional<size_t> Foreign::size_now() const {
     struct stat now = {};
-    if (::fstat(file_, &now) != 0 || !is_same(now, status_)) return std::nullopt;
+    if (::fstat(file_, &now) != 0 || !os::is_same_file(now, status_)) return std::nullopt;
     return static_cast<size_t>(now.st_size);
 }
 

@@ -128,7 +128,6 @@ class Foreign {
     bool concerns(const Mapping& mapping) const;
     bool take(const Mapping& mapping, bool is_touched);
     bool attach(const Mapping& mapping);
-    static std::optional<std::string> bytes_in(int file, size_t size);
     bool is_named_so(int file) const;
     std::optional<std::string> held_at_first(const std::string& name);
     bool is_in_file(const void* address, bool is_touched);

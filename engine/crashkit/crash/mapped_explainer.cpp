@@ -76,7 +76,7 @@ Explanation MappedExplainer::reduce(const MappedPoint& point, const Verdict& ver
     if (one.trace) keep_for_page(one.finding, failure, *one.trace, one.violation);
     if (const auto image = point.image.image(); !options_.image_folder.empty())
         one.write_image = [bytes = std::vector(image.begin(), image.end())](const auto& path) {
-            return explain::write_image(path, bytes);
+            return explain::write_file(path, bytes);
         };
     restore();
     return one;

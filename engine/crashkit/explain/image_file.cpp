@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
@@ -14,16 +15,19 @@ namespace cinnabar::explain {
 
 namespace {
 
-// False: errno says why.
-bool write_pages(int file, std::span<const std::byte> image) {
-    constexpr size_t page_bytes = 4096;
-    if (::ftruncate(file, static_cast<off_t>(image.size())) != 0) return false;
-    for (size_t at = 0; at < image.size(); at += page_bytes) {
-        const auto page = image.subspan(at, std::min(page_bytes, image.size() - at));
-        if (std::ranges::all_of(page, [](std::byte byte) { return byte == std::byte{}; })) continue;
-        errno = ENOSPC;  // where a part of the page is written
-        if (::pwrite(file, page.data(), page.size(), static_cast<off_t>(at)) !=
-            static_cast<ssize_t>(page.size()))
+// It sets errno if it returns false.
+bool write_pages(int file, Bytes bytes) {
+    constexpr size_t kChunkBytes = 4096;
+    if (::ftruncate(file, std::ssize(bytes)) != 0) return false;
+    std::array<std::byte, kChunkBytes> present = {};
+    for (size_t at = 0; at < bytes.size(); at += kChunkBytes) {
+        const Bytes page = bytes.subspan(at, std::min(kChunkBytes, bytes.size() - at));
+        if (::pread(file, present.data(), page.size(), static_cast<off_t>(at)) ==
+                std::ssize(page) &&
+            std::memcmp(present.data(), page.data(), page.size()) == 0)
+            continue;
+        errno = ENOSPC;  // A short write sets none.
+        if (::pwrite(file, page.data(), page.size(), static_cast<off_t>(at)) != std::ssize(page))
             return false;
     }
     return true;
@@ -38,20 +42,20 @@ bool is_of_violation(std::string_view name, std::string_view ending) {
     return !name.empty() && std::ranges::all_of(name, [](char c) { return c >= '0' && c <= '9'; });
 }
 
-Error cannot_be_written(const std::string& path) {
-    return {Errc::io, "'" + path + "' cannot be written: " + std::strerror(errno), {}, {}};
+std::optional<std::string> read_file(const os::File& file, uint64_t from) {
+    std::string bytes(std::max(file.size(), from) - from, '\0');
+    const auto length = file.read(from, std::as_writable_bytes(std::span(bytes)));
+    if (file.descriptor() < 0 || !length) return std::nullopt;
+    bytes.resize(*length);
+    return bytes;
 }
 
-Result<void> write_image(const std::string& path, std::span<const std::byte> image) {
-    const int file = ::open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    if (file < 0) return fail(cannot_be_written(path));
-    if (!write_pages(file, image)) {
-        auto error = cannot_be_written(path);
-        ::close(file);
-        return fail(std::move(error));
-    }
-    if (::close(file) != 0) return fail(cannot_be_written(path));
-    return {};
+Result<void> write_file(const std::string& path, Bytes bytes, mode_t mode) {
+    const int file = ::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, mode);
+    int error = file >= 0 && write_pages(file, bytes) ? 0 : errno;
+    if (file >= 0 && ::close(file) != 0 && error == 0) error = errno;
+    if (error == 0) return {};
+    return fail(Errc::io, "'" + path + "' cannot be written: " + std::strerror(error));
 }
 
 void remove_violations(const std::string& folder, const std::string& ending) {

@@ -1,4 +1,4 @@
-// An image that stays, in a file with holes for pages of zeros.
+// Reads and writes whole files: images, pages, and the copy of a file under test.
 #pragma once
 
 #include <cstddef>
@@ -7,16 +7,19 @@
 #include <string_view>
 
 #include "cinnabar/result.hpp"
+#include "os/file.hpp"
 
 namespace cinnabar::explain {
 
-// Errors: io (there is no file, or a part of it).
-Result<void> write_image(const std::string& path, std::span<const std::byte> image);
+// Returns the content from that offset on, or nothing if the file cannot be read.
+std::optional<std::string> read_file(const os::File& file, uint64_t from = 0);
+
+// Writes only the pages that differ. So zeros stay holes, and a full disk takes nothing away from
+// an existing file. Errors: io (the file may be incomplete).
+Result<void> write_file(const std::string& path, Bytes bytes, mode_t mode = S_IRUSR | S_IWUSR);
 // Whether the name is "violation-", a number and the ending.
 bool is_of_violation(std::string_view name, std::string_view ending);
 // What an earlier run has left of its violations: "violation-1.image" and so on.
 void remove_violations(const std::string& folder, const std::string& ending);
-// "'PATH' cannot be written: No space left on device", after a call that has set errno.
-Error cannot_be_written(const std::string& path);
 
 }  // namespace cinnabar::explain

@@ -12,7 +12,6 @@
 #include <utility>
 #include <vector>
 
-#include "crashkit/explain/image_file.hpp"
 #include "crashkit/explain/violation.hpp"
 
 namespace cinnabar::explain {
@@ -543,14 +542,6 @@ std::string page_of(const crash::Violation& violation, const Finding& finding,
     out += row("Images", images_text(violation));
     out += row("Replay", violation.replay, true);
     return out + "</dl>\n</body></html>\n";
-}
-
-Result<void> write_page(const std::string& path, const std::string& page) {
-    std::FILE* file = std::fopen(path.c_str(), "we");
-    if (file == nullptr) return fail(cannot_be_written(path));
-    const bool whole = std::fwrite(page.data(), 1, page.size(), file) == page.size();
-    if (std::fclose(file) != 0 || !whole) return fail(cannot_be_written(path));
-    return {};
 }
 
 }  // namespace cinnabar::explain

@@ -6,7 +6,6 @@
 #include <vector>
 
 #include "cinnabar/crash.hpp"
-#include "cinnabar/result.hpp"
 #include "crashkit/explain/finding.hpp"
 #include "crashkit/sim/trace.hpp"
 
@@ -20,8 +19,5 @@ std::vector<uint64_t> lanes_of(const Finding& finding, const sim::Trace& trace);
 // crash kept and lost.
 std::string page_of(const crash::Violation& violation, const Finding& finding,
                     const sim::Trace& trace);
-
-// Errors: io (there is no file, or a part of it).
-Result<void> write_page(const std::string& path, const std::string& page);
 
 }  // namespace cinnabar::explain

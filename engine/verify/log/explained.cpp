@@ -59,7 +59,7 @@ class Explainer {
             trial.found = [&](const Crash& crash) {
                 explain_at(trial, crash);
                 if (!image_file.empty() && violation.crash_point != 0)
-                    explain::note_file(explain::write_image(image_file, crash.image.image()),
+                    explain::note_file(explain::write_file(image_file, crash.image.image()),
                                        image_file, &Violation::image_file, violation);
                 return "explained";
             };
@@ -175,8 +175,9 @@ void explain_one(const Unexplained& one, const os::Channel& parent) {
         Violation told = explainer->violation;
         if (run.traced && told.crash_point != 0) {
             const std::string page = explain::page_of(told, explainer->finding, explainer->trace);
-            explain::note_file(explain::write_page(one.page_file, page), one.page_file,
-                               &Violation::page_file, told);
+            explain::note_file(
+                explain::write_file(one.page_file, std::as_bytes(std::span(page)), DEFFILEMODE),
+                one.page_file, &Violation::page_file, told);
         }
         parent.send(message_of(one, told));
     };

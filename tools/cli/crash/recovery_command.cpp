@@ -16,7 +16,6 @@
 
 #include "command_verdict.hpp"
 #include "crashkit/crash/unavailable.hpp"
-#include "crashkit/explain/image_file.hpp"
 #include "os/file.hpp"
 #include "run_workload.hpp"
 
@@ -102,13 +101,12 @@ class OpenedNote {
 }  // namespace
 
 Result<void> RecoveryCommand::set_input(std::string_view input) {
-    const std::string path = notes_.path_of(kInput);
+    const auto file = os::File::open(notes_.path_of(kInput), O_WRONLY | O_CREAT);
+    if (!file) return fail(file.error());
     const size_t kept = std::min(input_bytes_, input.size());
-    const os::Descriptor file = os::Descriptor::open(path, O_WRONLY | O_CREAT);
-    if (!file.valid() || ::ftruncate(file.get(), static_cast<off_t>(kept)) != 0)
-        return fail(explain::cannot_be_written(path));
+    if (auto cut = file->resize(kept); !cut) return cut;
     const auto rest = std::as_bytes(std::span(input.substr(kept)));
-    if (auto written = os::File(file.get(), path).write(kept, rest); !written) return written;
+    if (auto written = file->write(kept, rest); !written) return written;
     input_bytes_ = input.size();
     return {};
 }

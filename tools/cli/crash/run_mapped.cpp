@@ -126,7 +126,7 @@ class CommandTest {
         const std::string path = request_.image_folder + "/cinnabar-image";
         clear(notes);
         ::unlink(path.c_str());
-        if (const auto written = explain::write_image(path, image); !written)
+        if (const auto written = explain::write_file(path, image); !written)
             return fail(written.error());
         const auto ending = record({
             .become = [&] { command_.become(path, ::open("/dev/null", O_WRONLY)); },
@@ -203,7 +203,7 @@ Result<void> begin_run(const RunRequest& request) {
     std::filesystem::create_directory(folder, error);
     if (error) return fail(Errc::io, "'" + folder + "' cannot be created: " + error.message());
     clear(request.notes());
-    if (auto created = explain::write_image(output, {}); !created) return created;
+    if (auto created = explain::write_file(output, {}); !created) return created;
     // A workload that becomes another user needs to write the folder, and to read its output.
     if (struct stat status = {}; ::stat(folder.c_str(), &status) == 0)
         ::chmod(output.c_str(), S_IRUSR | S_IWUSR | (status.st_mode & (S_IWGRP | S_IWOTH)) << 1);
@@ -334,7 +334,7 @@ Result<void> replay_file(const RunRequest& request) {
     const auto image = crash::replay_mapped(*subject, request.replay);
     if (Interruption::has_come()) return fail(Errc::io, Interruption::text());
     if (!image) return fail(image.error());
-    return explain::write_image(request.replayed_file, *image);
+    return explain::write_file(request.replayed_file, *image);
 }
 
 }  // namespace cinnabar::tool

@@ -6,6 +6,7 @@
 #include <filesystem>
 
 #include "crashkit/crash/file_before.hpp"
+#include "os/file.hpp"
 
 namespace cinnabar::tool {
 
@@ -14,9 +15,7 @@ namespace {
 constexpr size_t kSideFilesNamed = 3;
 
 bool is_open_as(int descriptor, const struct stat& file) {
-    struct stat open = {};
-    return ::fstat(descriptor, &open) == 0 && open.st_dev == file.st_dev &&
-           open.st_ino == file.st_ino;
+    return os::is_same_file(os::File(descriptor, {}).status(), file);
 }
 
 }  // namespace

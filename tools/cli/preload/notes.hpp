@@ -2,9 +2,9 @@
 #pragma once
 
 #include <fstream>
-#include <iterator>
 #include <optional>
 #include <string>
+#include "crashkit/explain/image_file.hpp"
 
 namespace cinnabar::tool {
 
@@ -34,9 +34,7 @@ struct Notes {
     std::string path_of(const char* name) const { return prefix + name; }
     // It returns nothing if there is no such note.
     std::optional<std::string> read(const char* name) const {
-        std::ifstream file(path_of(name), std::ios::binary);
-        if (!file) return std::nullopt;
-        return std::string(std::istreambuf_iterator<char>(file), std::istreambuf_iterator<char>());
+        return explain::read_file(os::File::open_quietly(path_of(name)));
     }
     void write(const char* name, const std::string& text = "") const {
         std::ofstream(path_of(name), std::ios::binary) << text;

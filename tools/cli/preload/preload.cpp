@@ -7,7 +7,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
 #include <atomic>
 #include <cerrno>
 #include <cstdio>
@@ -120,13 +119,7 @@ class Preloaded {
         const int file = output_.get();
         if (file < 0 && errno != ENOENT) give_up(output_);
         const auto read_from = [file](size_t offset) {
-            std::string bytes;
-            std::array<char, 1024> part;
-            for (ssize_t length = 0;
-                 (length = ::pread(file, part.data(), part.size(),
-                                   static_cast<off_t>(offset + bytes.size()))) > 0;)
-                bytes.append(part.data(), static_cast<size_t>(length));
-            return bytes;
+            return explain::read_file({file, {}}, offset).value_or("");
         };
         std::string bytes = read_from(printed_ - tail_.size());
         if (!bytes.starts_with(tail_)) {

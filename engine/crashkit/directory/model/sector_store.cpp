@@ -8,25 +8,13 @@
 
 #include "base/check.hpp"
 #include "crashkit/directory/failures.hpp"
+#include "os/file.hpp"
 
 namespace cinnabar::crash::directory {
 
 namespace {
 
 constexpr uint64_t kReadBytes = uint64_t{256} << 10;
-
-// What is beyond the end of the file reads as zeros.
-void read_padded(int file, uint64_t offset, std::string& buffer) {
-    size_t done = 0;
-    while (done < buffer.size()) {
-        const ssize_t part = ::pread(file, buffer.data() + done, buffer.size() - done,
-                                     static_cast<off_t>(offset + done));
-        if (part < 0) throw_system_error("cannot read a file of the directory");
-        if (part == 0) break;
-        done += static_cast<size_t>(part);
-    }
-    std::fill(buffer.begin() + static_cast<ptrdiff_t>(done), buffer.end(), '\0');
-}
 
 }  // namespace
 
@@ -132,7 +120,10 @@ void SectorStore::compare(int file, uint64_t size, SectorRange range,
         if (data < 0 && errno == ENXIO) at = end;
         while (next != expected.end() && next->number < at) check(next->number, contents_[0]);
         buffer.resize(std::min(end - at, kReadBytes / unit) * unit);
-        read_padded(file, at * unit, buffer);
+        const auto read =
+            os::File(file, {}).read(at * unit, std::as_writable_bytes(std::span(buffer)));
+        if (!read) throw_system_error("cannot read a file of the directory");
+        std::ranges::fill(std::span(buffer).subspan(*read), '\0');
         for (size_t done = 0; done < buffer.size(); done += unit)
             check(at++, std::string_view(buffer).substr(done, unit));
     }

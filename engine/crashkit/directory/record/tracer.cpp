@@ -220,9 +220,8 @@ class Session {
         auto call = decode(thread, info->seccomp.ret_data, info->seccomp.args, job_.watched);
         if (!call) return resume(thread);
         read_output();
-        if ((call->verb == Verb::write || call->verb == Verb::send) && call->status &&
-            call->status->st_ino == output_status_.st_ino &&
-            call->status->st_dev == output_status_.st_dev) {
+        if ((call->verb == Verb::write || call->verb == Verb::send) &&
+            os::is_same_file(call->status, output_status_)) {
             if (!observer_.before_output(*call)) return resume(thread);
             return follow({.call = std::move(*call), .is_output = true}, true);
         }
