@@ -160,7 +160,6 @@ std::optional<std::string> Foreign::held_at_first(const std::string& name) {
 
 Foreign::~Foreign() {
     if (!view_.empty()) ::munmap(view_.data(), view_.size());
-    if (size_now()) ::close(file_);
 }
 
 // In this range. What is stored to a private one reaches no file.
@@ -303,9 +302,8 @@ bool Foreign::attach(const Mapping& mapping) {
     }
     mapped_path_ = mapping.path;
     device_and_inode_ = mapping.device_and_inode;
-    attached_path_ = openable(mapping.path);
-    file_ = ::open(attached_path_.c_str(), O_RDONLY | O_CLOEXEC);
-    if (file_ < 0 || ::fstat(file_, &status_) != 0)
+    const int file = file_.emplace(openable(mapping.path), O_RDONLY).get();
+    if (file < 0 || ::fstat(file, &status_) != 0)
         return fail(
             {Errc::io, "'" + mapping.path + "' cannot be opened: " + std::strerror(errno), {}, {}});
     auto before = held_at_first(mapping.path);
@@ -317,7 +315,7 @@ bool Foreign::attach(const Mapping& mapping) {
                 " bytes, which is not a multiple of 4096");
         return false;
     }
-    void* view = ::mmap(nullptr, bytes, PROT_READ, MAP_SHARED, file_, 0);
+    void* view = ::mmap(nullptr, bytes, PROT_READ, MAP_SHARED, file, 0);
     if (view == MAP_FAILED)
         return fail(
             {Errc::io, "'" + mapping.path + "' cannot be mapped: " + std::strerror(errno), {}, {}});
@@ -341,23 +339,14 @@ bool Foreign::usable() {
 
 // Not where a part of the view has lost its file.
 bool Foreign::is_there() {
-    if (!size_now()) file_ = ::open(attached_path_.c_str(), O_RDONLY | O_CLOEXEC);
-    const auto size = size_now();
-    if (!size)
+    const os::File file(file_->get(), {});
+    if (file.descriptor() < 0)
         give_up(
             "the file was removed or renamed, and the program closed a descriptor that it did not "
             "open");
-    else if (*size != view_.size())
+    else if (file.size() != view_.size())
         give_up("the file size changed during the workload, which is not modelled");
     return !given_up_;
-}
-
-// Nothing: the descriptor is not of the file. A program may close what it has not opened, and open
-// a file of its own in that place.
-std::optional<size_t> Foreign::size_now() const {
-    struct stat now = {};
-    if (::fstat(file_, &now) != 0 || !os::is_same_file(now, status_)) return std::nullopt;
-    return static_cast<size_t>(now.st_size);
 }
 
 bool Foreign::fail(const Error& error) {

@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "crashkit/crash/hooked_stores.hpp"
+#include "crashkit/crash/kept_file.hpp"
 #include "crashkit/crash/recorder.hpp"
 
 namespace cinnabar::crash {
@@ -136,7 +137,6 @@ class Foreign {
     bool usable();
     bool is_there();
     void see_plain_stores();
-    std::optional<size_t> size_now() const;
     void give_up(const std::string& why);
     bool fail(const Error& error);
     const std::string& place(const Call& call);
@@ -175,9 +175,8 @@ class Foreign {
     std::optional<HookedStores> hooked_;  // stores to it there, of hooked code
     std::span<const std::byte> seen_plainly_;
     std::span<std::byte> view_;  // our own mapping of it, whatever the workload unmaps
-    int file_ = -1;
+    std::optional<KeptFile> file_;
     struct stat status_ = {};  // as it was attached
-    std::string attached_path_;
     std::atomic<bool> given_up_ = false;
     std::map<std::vector<void*>, std::string> callers_;
 };

@@ -59,34 +59,29 @@ Outcome differs(ViolationKind kind, const std::string& first, const std::string&
 }
 
 Result<void> Workers::start() {
-    auto done = set_up();
-    if (!done) return done;
+    void* desk = ::mmap(nullptr, sizeof(Desk), PROT_READ | PROT_WRITE,
+                        MAP_SHARED | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+    if (desk == MAP_FAILED) return failed("cannot map memory shared with the recovery process");
+    desk_ = static_cast<Desk*>(desk);  // of zeros, which is its first state
+    const int image = ::memfd_create("cinnabar-crash-image", MFD_CLOEXEC);
+    if (image < 0) return failed("cannot create a memory file for images");
     std::fflush(nullptr);  // or a copy of what is buffered could be written twice
     const pid_t parent = ::getpid();
     // As fork does it, but without a signal at its end: such a child is not seen by a workload that
     // waits for its own ones.
     zygote_ = static_cast<pid_t>(::syscall(SYS_clone, 0, nullptr, nullptr, nullptr, nullptr));
-    if (zygote_ < 0) return failed("cannot start a recovery process");
-    if (zygote_ == 0) be_zygote(parent);
-    return {};
-}
-
-Result<void> Workers::set_up() {
-    image_ = ::memfd_create("cinnabar-crash-image", MFD_CLOEXEC);
-    if (image_ < 0 || ::fstat(image_, &image_file_) != 0)
-        return failed("cannot create a memory file for images");
-    void* desk = ::mmap(nullptr, sizeof(Desk), PROT_READ | PROT_WRITE,
-                        MAP_SHARED | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
-    if (desk == MAP_FAILED) return failed("cannot map memory shared with the recovery process");
-    desk_ = static_cast<Desk*>(desk);  // of zeros, which is its first state
-    return {};
+    if (zygote_ == 0) be_zygote(parent, image);
+    auto started = zygote_ > 0 ? Result<void>() : failed("cannot start a recovery process");
+    image_.emplace("/proc/" + std::to_string(zygote_) + "/fd/" + std::to_string(image), O_RDWR,
+                   image);
+    return started;
 }
 
 // Forks a process for each order, and says how that one ended. It takes the dead process's number
 // back only with the next order: until then nobody else can have it. Orders come in the shared
 // memory, and not by a descriptor: a workload may close what it has not opened (closefrom), and
 // open its own file in that place.
-void Workers::be_zygote(pid_t parent) {
+void Workers::be_zygote(pid_t parent, int image) {
     desk_of_zygote = desk_;
     parent_of_zygote = parent;
     struct sigaction handler = {}, handler_before = {};
@@ -115,8 +110,8 @@ void Workers::be_zygote(pid_t parent) {
             ::setpgid(0, 0);
             ::sigaction(SIGTERM, &handler_before, nullptr);
             ::sigprocmask(SIG_SETMASK, &blocked_before, nullptr);
-            if (order == Order::recorder) be_recorder(*desk_, image_, test_, options_, watch_file_);
-            be_worker(*desk_, image_, test_, options_);
+            if (order == Order::recorder) be_recorder(*desk_, image, test_, options_, watch_file_);
+            be_worker(*desk_, image, test_, options_);
         }
         desk_->worker = worker;
         if (worker < 0) {
@@ -133,27 +128,11 @@ void Workers::be_zygote(pid_t parent) {
     }
 }
 
-bool Workers::is_image(int file) const {
-    struct stat now = {};
-    return ::fstat(file, &now) == 0 && now.st_ino == image_file_.st_ino &&
-           now.st_dev == image_file_.st_dev;
-}
-
-// Where the workload has closed it, the zygote's; -1: not to be had. A number may be of any file.
-int Workers::open_image() const {
-    if (is_image(image_)) return ::fcntl(image_, F_DUPFD_CLOEXEC, 0);
-    const std::string path = "/proc/" + std::to_string(zygote_) + "/fd/" + std::to_string(image_);
-    const int image = ::open(path.c_str(), O_RDWR | O_CLOEXEC);
-    if (image < 0 || is_image(image)) return image;
-    ::close(image);
-    return -1;
-}
-
 Result<std::span<std::byte>> Workers::image(size_t bytes) {
     std::span<std::byte>& known = memories_[bytes];
     if (image_bytes_ == bytes) return known;
     if (desk_->state.load() != kNobody) dismiss();  // A worker maps the size that it starts with.
-    const int image = open_image();
+    const int image = image_->get();
     if (image < 0)
         return fail(Errc::io,
                     "the memory file for images was closed; does the program close descriptors "
@@ -163,11 +142,8 @@ Result<std::span<std::byte>> Workers::image(size_t bytes) {
         memory = known.empty()
                      ? ::mmap(nullptr, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, image, 0)
                      : known.data();
-    const auto mapped =
-        memory != MAP_FAILED ? Result<void>() : failed("cannot map memory for images");
-    ::close(image);
-    image_bytes_ = mapped ? bytes : 0;
-    if (!mapped) return fail(mapped.error());
+    image_bytes_ = memory == MAP_FAILED ? 0 : bytes;
+    if (memory == MAP_FAILED) return failed("cannot map memory for images");
     return known = {static_cast<std::byte*>(memory), bytes};
 }
 
@@ -302,7 +278,6 @@ Workers::~Workers() {
     if (desk_ != nullptr) ::munmap(desk_, sizeof(Desk));
     for (const auto& [bytes, memory] : memories_)
         if (!memory.empty()) ::munmap(memory.data(), bytes);
-    if (is_image(image_)) ::close(image_);
 }
 
 }  // namespace cinnabar::crash

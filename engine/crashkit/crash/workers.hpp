@@ -7,7 +7,6 @@
 // worker it can fork a process that records one recovery.
 #pragma once
 
-#include <sys/stat.h>
 #include <sys/types.h>
 
 #include <cstddef>
@@ -19,6 +18,7 @@
 #include <utility>
 
 #include "cinnabar/crash.hpp"
+#include "crashkit/crash/kept_file.hpp"
 
 namespace cinnabar::crash {
 
@@ -73,10 +73,7 @@ class Workers {
     Result<std::string> record(Domain domain);
 
   private:
-    Result<void> set_up();
-    bool is_image(int file) const;
-    int open_image() const;
-    [[noreturn]] void be_zygote(pid_t parent);
+    [[noreturn]] void be_zygote(pid_t parent, int image);
     Result<void> hire(Order order);
     void kill_worker();
     void dismiss();
@@ -91,8 +88,7 @@ class Workers {
     const Options& options_;
     const WatchFile watch_file_;
     std::function<bool()> goes_on_ = [] { return true; };
-    int image_ = -1;  // a memory file
-    struct stat image_file_ = {};
+    std::optional<KeptFile> image_;  // It is a file in memory, which the zygote has open too.
     pid_t zygote_ = -1;
     Desk* desk_ = nullptr;
     std::map<size_t, std::span<std::byte>> memories_;  // by size

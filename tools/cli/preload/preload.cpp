@@ -3,7 +3,6 @@
 // recording (notes.hpp).
 #include <fcntl.h>
 #include <sys/file.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -21,39 +20,12 @@ namespace cinnabar::tool {
 namespace {
 
 using crash::Event;
+using crash::KeptFile;
 
 std::string setting(const char* name) {
     const char* value = std::getenv(name);
     return value == nullptr ? "" : value;
 }
-
-// It stays open, because the program may give up its user, its root or all free descriptors. But
-// the program may also close it, and reuse its number.
-class KeptFile {
-  public:
-    KeptFile(std::string path, int flags) : path_(std::move(path)), flags_(flags | O_CLOEXEC) {}
-
-    const std::string& path() const { return path_; }
-    // Returns -1 and sets errno if it cannot be opened.
-    int get(int more_flags = 0) {
-        struct stat now = {};
-        if (::fstat(file_, &now) == 0 && now.st_ino == opened_.st_ino &&
-            now.st_dev == opened_.st_dev)
-            return file_;
-        // It must not take the number of a closed standard descriptor.
-        const int low = ::open(path_.c_str(), flags_ | more_flags, 0600);
-        file_ = low < 0 ? -1 : ::fcntl(low, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
-        if (low >= 0) ::close(low);
-        if (file_ >= 0) ::fstat(file_, &opened_);
-        return file_;
-    }
-
-  private:
-    const std::string path_;
-    const int flags_;
-    int file_ = -1;
-    struct stat opened_ = {};
-};
 
 // It is never destroyed, because a thread that outlives main() may still use it.
 class Preloaded {
