@@ -58,7 +58,7 @@ std::string order_of(const Failure& failure, Finding& finding) {
 
 // The image in which only the other parts of the first lost call survive.
 Lines torn_alone(const Failure& failure, const Lines& lost) {
-    const auto first = first_lost(failure.pending, lost, failure.name, failure.describe);
+    const auto first = failure.blame(Fate::lost, lost).store;
     Lines image;
     for (const auto& [line, stores] : failure.pending) {
         const bool is_own =
@@ -99,7 +99,7 @@ void reduce(const Failure& failure, Finding& finding) {
     const Lines lost =
         fewest(true, old, [&] { return !failure.has_enough() && failure.wrong() == what; });
     const auto first_line = [&](const Lines& lines) {
-        const auto first = first_lost(failure.pending, lines, failure.name, failure.describe);
+        const auto first = failure.blame(Fate::lost, lines).store;
         return first ? first->line : UINT64_MAX;
     };
     if (first_line(lost) != first_line(finding.lost)) finding.lost = lost;
@@ -119,14 +119,13 @@ void call_not_deterministic(crash::Violation& violation, Finding& finding) {
 Finding explain(const Failure& failure, crash::Violation& violation) {
     Finding finding;
     reduce(failure, finding);
-    violation.lost = lost_text(failure.pending, finding.lost, failure.name, failure.describe);
-    violation.survived =
-        surviving_text(failure.pending, finding.survived, failure.name, failure.describe);
+    const Blame lost = failure.blame(Fate::lost, finding.lost);
+    const Blame survived = failure.blame(Fate::survived, finding.survived);
+    violation.lost = lost.text;
+    violation.survived = survived.text;
     if (failure.tries_max > 0) {
-        finding.lost_store =
-            first_lost(failure.pending, finding.lost, failure.name, failure.describe);
-        finding.surviving_store =
-            last_surviving(failure.pending, finding.survived, failure.name, failure.describe);
+        finding.lost_store = lost.store;
+        finding.surviving_store = survived.store;
         violation.order = order_of(failure, finding);
     }
     Replay replay;

@@ -40,6 +40,10 @@ struct Failure {
     // Set by a directory test, instead of `name`.
     Describe describe = {};
     uint32_t build = build_of_program();  // of the program that has stored
+
+    Blame blame(Fate fate, const Lines& lines) const {
+        return explain::blame(fate, lines, pending, name, describe);
+    }
 };
 
 // Fills in what, lost, survived, order, replay of a violation whose kind, crash point and place are

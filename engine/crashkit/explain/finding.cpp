@@ -80,22 +80,10 @@ Blamed survived_of(uint64_t line, const PendingLine& pending, const sim::Line& v
     return {unit, first_difference(line, kept, value, pending.durable)};
 }
 
-using Find = Blamed (*)(uint64_t line, const PendingLine&, const sim::Line&);
-
-Finding::Store store_of(uint64_t line, const Blamed& blamed, const Names& name,
-                        const Describe& describe) {
-    const Unit& unit = *blamed.unit;
-    const std::string where = describe ? describe(unit, 0).call : name(unit.site);
-    return {line, blamed.offset, unit.sequence, unit.call, where, !describe};
-}
-
 // Each call is listed once, in program order, with its first part.
-std::string text_of_calls(const sim::PendingLines& pending, const Lines& lines,
-                          const Describe& describe, Find find) {
+std::string text_of_calls(const std::vector<Blamed>& all, const Describe& describe) {
     std::map<uint64_t, std::vector<Blamed>> calls;
-    for (const auto& [line, value] : lines)
-        if (const Blamed blamed = find(line, pending.at(line), value); blamed.unit != nullptr)
-            calls[blamed.unit->call].push_back(blamed);
+    for (const Blamed& blamed : all) calls[blamed.unit->call].push_back(blamed);
     std::string text;
     size_t count = 0;
     for (const auto& [call, parts] : calls) {
@@ -108,16 +96,12 @@ std::string text_of_calls(const sim::PendingLines& pending, const Lines& lines,
     return text;
 }
 
-std::string text_of_lines(const sim::PendingLines& pending, const Lines& lines, const Names& name,
-                          const Describe& describe, Find find) {
-    if (describe) return text_of_calls(pending, lines, describe, find);
+std::string text_of_lines(const std::vector<Blamed>& all, const Names& name) {
     std::string text;
     size_t count = 0;
-    for (const auto& [line, value] : lines) {
-        const Blamed blamed = find(line, pending.at(line), value);
-        if (blamed.unit == nullptr) continue;
+    for (const Blamed& blamed : all) {
         if (++count > kLinesInText)
-            return text + "; and " + std::to_string(lines.size() - kLinesInText) + " more lines";
+            return text + "; and " + std::to_string(all.size() - kLinesInText) + " more lines";
         text += (text.empty() ? "offset " : "; offset ") + std::to_string(blamed.offset) + ", " +
                 name(blamed.unit->site);
     }
@@ -126,37 +110,21 @@ std::string text_of_lines(const sim::PendingLines& pending, const Lines& lines, 
 
 }  // namespace
 
-std::optional<Finding::Store> first_lost(const sim::PendingLines& pending, const Lines& lost,
-                                         const Names& name, const Describe& describe) {
-    std::optional<Finding::Store> first;
-    for (const auto& [line, value] : lost) {
-        const auto [unit, offset] = lost_of(line, pending.at(line), value);
-        if (unit != nullptr && (!first || unit->sequence < first->sequence))
-            first = store_of(line, {unit, offset}, name, describe);
-    }
-    return first;
-}
-
-std::optional<Finding::Store> last_surviving(const sim::PendingLines& pending,
-                                             const Lines& survived, const Names& name,
-                                             const Describe& describe) {
-    std::optional<Finding::Store> last;
-    for (const auto& [line, value] : survived) {
-        const auto [unit, offset] = survived_of(line, pending.at(line), value);
-        if (unit != nullptr && (!last || unit->sequence > last->sequence))
-            last = store_of(line, {unit, offset}, name, describe);
-    }
-    return last;
-}
-
-std::string lost_text(const sim::PendingLines& pending, const Lines& lost, const Names& name,
-                      const Describe& describe) {
-    return text_of_lines(pending, lost, name, describe, lost_of);
-}
-
-std::string surviving_text(const sim::PendingLines& pending, const Lines& survived,
-                           const Names& name, const Describe& describe) {
-    return text_of_lines(pending, survived, name, describe, survived_of);
+Blame blame(Fate fate, const Lines& lines, const sim::PendingLines& pending, const Names& name,
+            const Describe& describe) {
+    const auto find = fate == Fate::lost ? lost_of : survived_of;
+    std::vector<Blamed> all;
+    for (const auto& [line, value] : lines)
+        if (const Blamed one = find(line, pending.at(line), value); one.unit != nullptr)
+            all.push_back(one);
+    if (all.empty()) return {};
+    const auto sequence = [](const Blamed& one) { return one.unit->sequence; };
+    const auto [unit, offset] = fate == Fate::lost ? std::ranges::min(all, {}, sequence)
+                                                   : std::ranges::max(all, {}, sequence);
+    const std::string where = describe ? describe(*unit, 0).call : name(unit->site);
+    return {Finding::Store{offset / sim::kLineBytes, offset, unit->sequence, unit->call, where,
+                           !describe},
+            describe ? text_of_calls(all, describe) : text_of_lines(all, name)};
 }
 
 std::string text_of(const Finding::Store& store) {

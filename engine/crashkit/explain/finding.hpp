@@ -75,20 +75,19 @@ struct Finding {
     std::optional<size_t> blamed_event;  // The page highlights it.
 };
 
-// Of `lost` the store that was made first, and of `survived` the one that was made last: if the
-// first had been durable before the last was made, the image could not be.
-std::optional<Finding::Store> first_lost(const sim::PendingLines& pending, const Lines& lost,
-                                         const Names& name, const Describe& describe = {});
-std::optional<Finding::Store> last_surviving(const sim::PendingLines& pending,
-                                             const Lines& survived, const Names& name,
-                                             const Describe& describe = {});
+struct Blame {
+    // Of the lost stores the first, and of the surviving ones the last. The image would be
+    // impossible if the former had been durable before the latter was made.
+    std::optional<Finding::Store> store;
+    // "offset 72, store at list.cpp:41; offset 128, ...": a call for each line, and the first of
+    // its bytes that is lost, or that survives.
+    std::string text;
+};
 
-// "offset 72, store at list.cpp:41; offset 128, ...": a call for each line, and the first byte of
-// what it stored there that is lost, or that survives.
-std::string lost_text(const sim::PendingLines& pending, const Lines& lost, const Names& name,
-                      const Describe& describe = {});
-std::string surviving_text(const sim::PendingLines& pending, const Lines& survived,
-                           const Names& name, const Describe& describe = {});
+enum class Fate : uint8_t { lost, survived };
+
+Blame blame(Fate fate, const Lines& lines, const sim::PendingLines& pending, const Names& name,
+            const Describe& describe);
 
 // "store at list.cpp:41 (offset 64)"
 std::string text_of(const Finding::Store& store);

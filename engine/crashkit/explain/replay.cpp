@@ -8,6 +8,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
+#include <sstream>
 
 #include "base/crc32c.hpp"
 
@@ -35,42 +36,16 @@ std::string text_of_seen(uint64_t line, const Replay::Seen& seen) {
     return text;
 }
 
-// The number at the beginning, which is taken off.
-std::optional<uint64_t> take_number(std::string_view& text) {
-    uint64_t number = 0;
-    size_t digits = 0;
-    for (; digits < text.size() && text[digits] >= '0' && text[digits] <= '9'; ++digits)
-        number = number * 10 + static_cast<uint64_t>(text[digits] - '0');
-    if (digits == 0 || digits > 18) return std::nullopt;
-    text.remove_prefix(digits);
-    return number;
-}
-
-bool take(std::string_view& text, char letter) {
-    if (!text.starts_with(letter)) return false;
-    text.remove_prefix(1);
-    return true;
-}
-
-std::optional<std::map<uint64_t, Replay::Seen>> parse_lines(std::string_view text) {
+// It accepts any text. The caller prints the result, and compares.
+std::map<uint64_t, Replay::Seen> parse_lines(const std::string& text) {
     std::map<uint64_t, Replay::Seen> lines;
-    if (text == "none") return lines;
-    do {
-        const auto offset = take_number(text);
-        if (!offset || !take(text, ':')) return std::nullopt;
-        Replay::Seen& seen = lines[*offset / sim::kLineBytes];
-        for (size_t word = 0; word < seen.size(); ++word) {
-            const auto number = take_number(text);
-            if (!number) return std::nullopt;
-            seen[word] = static_cast<uint32_t>(*number);
-            if (word == 0 && !text.starts_with('.')) {
-                seen.fill(seen[0]);
-                break;
-            }
-            if (word + 1 < seen.size() && !take(text, '.')) return std::nullopt;
-        }
-    } while (take(text, ','));
-    if (!text.empty()) return std::nullopt;
+    std::istringstream list(text);
+    for (std::string line; std::getline(list, line, ',') && line != "none";) {
+        char* at = nullptr;
+        Replay::Seen& seen = lines[std::strtoull(line.c_str(), &at, 10) / sim::kLineBytes];
+        for (uint32_t& stores : seen)
+            stores = *at == '\0' ? seen[0] : static_cast<uint32_t>(std::strtoul(at + 1, &at, 10));
+    }
     return lines;
 }
 
@@ -152,9 +127,7 @@ std::optional<Replay> Replay::parse(std::string_view text) {
     if (end == std::string::npos ||
         std::sscanf(all.c_str() + end, " sum=%" SCNx32, &replay.sum) != 1)
         return std::nullopt;
-    const auto lines = parse_lines(std::string_view(all).substr(begin, end - begin));
-    if (!lines) return std::nullopt;
-    replay.lines = *lines;
+    replay.lines = parse_lines(all.substr(begin, end - begin));
     replay.all_survives = std::string_view(survives) == "all";
     if (replay.text() != text) return std::nullopt;
     return replay;
