@@ -3,7 +3,7 @@
 #include <map>
 
 #include "cinnabar/crash.hpp"
-#include "crashkit/crash/printable.hpp"
+#include "crashkit/explain/text.hpp"
 
 namespace cinnabar::crash {
 

@@ -1,25 +1,13 @@
 // The report of a run as JUnit XML.
-#include "crashkit/crash/printable.hpp"
+#include "crashkit/explain/text.hpp"
 #include "crashkit/explain/violation.hpp"
 
 namespace cinnabar::crash {
 
 namespace {
 
-// XML 1.0 cannot hold most control characters, U+FFFE or U+FFFF, not even as references.
 std::string xml_text(std::string_view text) {
-    std::string out;
-    while (!text.empty()) {
-        const std::string_view letter = text.substr(0, std::max<size_t>(utf8_length(text), 1));
-        text.remove_prefix(letter.size());
-        if (letter.find_first_of("<>&\"\n") == 0)
-            out += "&#" + std::to_string(int{letter[0]}) + ";";
-        else if (letter.size() > 1 && letter != "\xEF\xBF\xBE" && letter != "\xEF\xBF\xBF")
-            out += letter;
-        else
-            out += printable(letter);
-    }
-    return out;
+    return markup_text(text, "&#10;");
 }
 
 std::string name_of_case(const Violation& violation) {

@@ -2,10 +2,10 @@
 
 #include <algorithm>
 
-#include "crashkit/crash/printable.hpp"
 #include "crashkit/explain/earlier.hpp"
 #include "crashkit/explain/image_file.hpp"
 #include "crashkit/explain/reduce.hpp"
+#include "crashkit/explain/text.hpp"
 #include "crashkit/explain/violation.hpp"
 
 namespace cinnabar::crash {

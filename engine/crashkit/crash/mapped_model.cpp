@@ -6,7 +6,7 @@
 
 #include "base/check.hpp"
 #include "base/crc32c.hpp"
-#include "crashkit/crash/printable.hpp"
+#include "crashkit/explain/text.hpp"
 #include "crashkit/sim/scheduler.hpp"
 #include "format/layout.hpp"
 

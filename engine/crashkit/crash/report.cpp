@@ -4,7 +4,7 @@
 
 #include "base/json.hpp"
 #include "cinnabar/crash.hpp"
-#include "crashkit/crash/printable.hpp"
+#include "crashkit/explain/text.hpp"
 #include "crashkit/explain/violation.hpp"
 
 namespace cinnabar::crash {
@@ -30,13 +30,6 @@ std::string inside_text(const Report& report) {
            explain::recoveries_text(report.recoveries_crashed) + ", " +
            count_text(report.recovery_images, "image") +
            "; not tried: " + power_text(report.recovery_not_tried_log10, 1);
-}
-
-template <class T, class Make>
-std::string json_array(const std::vector<T>& all, const Make& make) {
-    std::string out;
-    for (const T& one : all) out += (out.empty() ? "" : ", ") + make(one).text();
-    return "[" + out + "]";
 }
 
 }  // namespace
@@ -84,16 +77,16 @@ std::string Report::json() const {
         .add("workload_end", workload_end)
         .add("rounds", rounds)
         .add("failing_runs", failing_runs);
-    out.raw("violations",
-            json_array(violations, [](const Violation& one) { return explain::json_of(one); }));
-    out.raw("accepted",
-            json_array(accepted, [](const Violation& one) { return explain::json_of(one); }));
-    out.raw("unmatched", cinnabar::json_array(unmatched, json_string));
+    const auto json_of = [](const Violation& one) { return explain::json_of(one).text(); };
+    out.raw("violations", json_array(violations, json_of));
+    out.raw("accepted", json_array(accepted, json_of));
+    out.raw("unmatched", json_array(unmatched, json_string));
     out.raw("remarks", json_array(remarks, [](const Remark& one) {
                 return JsonObject()
                     .add("rule", one.rule)
                     .add("where", one.where)
-                    .add("times", one.times);
+                    .add("times", one.times)
+                    .text();
             }));
     return out.text() + "\n";
 }

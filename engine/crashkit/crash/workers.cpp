@@ -16,8 +16,8 @@
 
 #include "crashkit/crash/desk.hpp"
 #include "crashkit/crash/events.hpp"
-#include "crashkit/crash/printable.hpp"
 #include "crashkit/crash/worker.hpp"
+#include "crashkit/explain/text.hpp"
 
 namespace cinnabar::crash {
 

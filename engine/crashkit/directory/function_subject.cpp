@@ -7,10 +7,10 @@
 #include <new>
 
 #include "cinnabar/crash_directory.hpp"
-#include "crashkit/crash/printable.hpp"
 #include "crashkit/crash/thrown_by.hpp"
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/subject.hpp"
+#include "crashkit/explain/text.hpp"
 
 namespace cinnabar::crash {
 

@@ -1,13 +1,11 @@
 // Operations on absolute paths that contain no links, and on paths relative to a tested directory.
 #pragma once
 
-#include <algorithm>
 #include <optional>
 #include <string>
 #include <string_view>
 
-#include "base/json.hpp"
-#include "crashkit/crash/printable.hpp"
+#include "crashkit/explain/text.hpp"
 
 namespace cinnabar::crash::directory {
 
@@ -34,13 +32,8 @@ inline std::string last_name_of(const std::string& path) {
 
 // For a report, which is UTF-8, and in which a name must not start a line of its own.
 inline std::string in_quotes(std::string_view name) {
-    std::string text = "'";
-    while (!name.empty()) {
-        const std::string_view letter = name.substr(0, std::max<size_t>(utf8_length(name), 1));
-        text += letter.size() > 1 ? std::string(letter) : printable(letter);
-        name.remove_prefix(letter.size());
-    }
-    return text + "'";
+    const auto shown = [](const std::string& one) { return one.size() > 1 ? one : printable(one); };
+    return "'" + replace_characters(name, shown) + "'";
 }
 
 }  // namespace cinnabar::crash::directory

@@ -9,15 +9,16 @@
 #include <map>
 #include <set>
 #include <string_view>
-#include <utility>
 #include <vector>
 
+#include "crashkit/explain/text.hpp"
 #include "crashkit/explain/violation.hpp"
 
 namespace cinnabar::explain {
 
 namespace {
 
+using crash::markup_text;
 using sim::LineState;
 using sim::Trace;
 
@@ -72,31 +73,6 @@ patternTransform="rotate(45)"><rect width="6" height="6" fill="var(--dirty)"/>
 </pattern></defs>
 )svg";
 
-std::string escaped(std::string_view text) {
-    std::string out;
-    for (size_t at = 0; at < text.size(); ++at) {
-        const char letter = text[at];
-        const size_t length = utf8_length(text.substr(at));
-        if (length == 0)
-            out += "&#xFFFD;";
-        else if (length > 1)
-            out += text.substr(std::exchange(at, at + length - 1), length);
-        else if (letter == '<')
-            out += "&lt;";
-        else if (letter == '>')
-            out += "&gt;";
-        else if (letter == '&')
-            out += "&amp;";
-        else if (letter == '"')
-            out += "&quot;";
-        else if (static_cast<unsigned char>(letter) >= ' ' || letter == '\n' || letter == '\t')
-            out += letter;
-        else
-            out += "?";
-    }
-    return out;
-}
-
 std::string text_of(int number) {
     return std::to_string(number);
 }
@@ -110,7 +86,7 @@ std::string at(std::initializer_list<std::pair<const char*, int>> attributes) {
 }
 
 std::string title(const std::string& text) {
-    return "<title>" + escaped(text) + "</title>";
+    return "<title>" + markup_text(text) + "</title>";
 }
 
 std::string_view name_of(LineState state) {
@@ -235,7 +211,7 @@ class Picture {
         constexpr size_t bytes_max = 17;
         const std::string name = lane_name(lane);
         if (!of_files()) return name;
-        if (name.size() <= bytes_max) return escaped(name);
+        if (name.size() <= bytes_max) return markup_text(name);
         size_t common = 0;
         for (size_t other = 0; other < lanes_.size(); ++other) {
             const std::string of_other = lane_name(other);
@@ -249,7 +225,7 @@ class Picture {
         size_t end = name.size() - cut, begin = end - (bytes_max - (cut == 0 ? 2 : 4));
         for (size_t* edge : {&begin, &end})
             while (*edge < name.size() && (name[*edge] & 0xC0) == 0x80) ++*edge;
-        return ".." + escaped(name.substr(begin, end - begin)) + (cut == 0 ? "" : "..") +
+        return ".." + markup_text(name.substr(begin, end - begin)) + (cut == 0 ? "" : "..") +
                title(name);
     }
 
@@ -396,8 +372,8 @@ class Picture {
         return "<g class=\"operation\">" + title((printed ? "printed: " : "") + event(i).where) +
                "<text class=\"small\"" + at({{"x", x}, {"y", begins ? 55 : 26}}) +
                " text-anchor=\"middle\">" +
-               (numbered_.contains(i) ? escaped(label_of(event(i))) : "") + "</text><path d=\"" +
-               path + "\"/><rect class=\"hit\"" +
+               (numbered_.contains(i) ? markup_text(label_of(event(i))) : "") +
+               "</text><path d=\"" + path + "\"/><rect class=\"hit\"" +
                at({{"x", x - 6}, {"y", 16}, {"width", 12}, {"height", 30}}) + "/></g>\n";
     }
 
@@ -488,7 +464,7 @@ std::string legend(bool of_files) {
 
 std::string row(const char* name, const std::string& text, bool code = false) {
     if (text.empty()) return "";
-    return std::string("<dt>") + name + "</dt><dd>" + (code ? "<code>" : "") + escaped(text) +
+    return std::string("<dt>") + name + "</dt><dd>" + (code ? "<code>" : "") + markup_text(text) +
            (code ? "</code>" : "") + "</dd>\n";
 }
 
@@ -519,15 +495,15 @@ std::string page_of(const crash::Violation& violation, const Finding& finding,
         "<meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; "
         "style-src 'unsafe-inline'\">\n"
         "<meta name=\"viewport\" content=\"width=device-width\">\n<title>Violation: " +
-        escaped(violation.where) + "</title>\n<style>";
+        markup_text(violation.where) + "</title>\n<style>";
     out += kStyle;
-    out += "</style></head>\n<body>\n<h1>" + escaped(violation.what) +
+    out += "</style></head>\n<body>\n<h1>" + markup_text(violation.what) +
            "</h1>\n<p>Power fails at crash point " + std::to_string(violation.crash_point) + ": " +
-           escaped(violation.where) + ". Hover over an element to see its call and values.";
+           markup_text(violation.where) + ". Hover over an element to see its call and values.";
     if (picture.left_out() > 0)
         out += " " + std::to_string(picture.left_out()) + " earlier calls are not shown.";
     if (!finding.not_asked.empty())
-        out += "</p>\n<p class=\"open\">Not determined: " + escaped(finding.not_asked) + ".";
+        out += "</p>\n<p class=\"open\">Not determined: " + markup_text(finding.not_asked) + ".";
     out += "</p>\n<div class=\"time\">\n" + picture.svg() + "</div>\n" +
            legend(!finding.files.empty()) + "<dl>\n";
     out += row("Kind", std::string(crash::name_of(violation.kind)));

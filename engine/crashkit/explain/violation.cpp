@@ -1,8 +1,8 @@
 #include "crashkit/explain/violation.hpp"
+#include "crashkit/explain/text.hpp"
 
 #include <algorithm>
 #include <cctype>
-#include <cstdio>
 #include <string_view>
 #include <vector>
 
@@ -41,20 +41,9 @@ std::string without_line(std::string order) {
 
 // Without words that hold a digit: numbers, and what is written in hex.
 std::string without_data(const std::string& text) {
-    std::string out, word;
-    bool is_data = false;
-    for (const char letter : text + ' ') {
-        const auto code = static_cast<unsigned char>(letter);
-        if (std::isalnum(code) != 0) {
-            word += letter;
-            is_data = is_data || std::isdigit(code) != 0;
-            continue;
-        }
-        out += (is_data ? "" : word) + letter;
-        word.clear();
-        is_data = false;
-    }
-    return out;
+    return crash::replace_words(text, [](const std::string& word) {
+        return word.find_first_of("0123456789") == word.npos ? word : "";
+    });
 }
 
 // Without the numbers behind one of these words.
@@ -164,14 +153,9 @@ std::string details_of(const crash::Violation& violation) {
 
 std::string text_of(const crash::Violation& violation) {
     // A recovery's own lines must not pass for lines of the report, and need not be UTF-8.
-    std::string what;
-    for (std::string_view rest = violation.what; !rest.empty();) {
-        const size_t length = utf8_length(rest);
-        char escaped[8];
-        std::snprintf(escaped, sizeof escaped, "\\x%02x", static_cast<unsigned char>(rest[0]));
-        what += rest[0] == '\n' ? "\n  | " : length == 0 ? escaped : rest.substr(0, length);
-        rest.remove_prefix(std::max<size_t>(length, 1));
-    }
+    const std::string what = crash::replace_characters(violation.what, [](const std::string& one) {
+        return one == "\n" ? "\n  | " : utf8_length(one) == 0 ? crash::printable(one) : one;
+    });
     return "violation (" + std::string(name_of(violation.kind)) + "): " + what + "\n" +
            details_of(violation);
 }

@@ -1,14 +1,15 @@
 #include "campaign_report.hpp"
+#include "harness/table.hpp"
 
 #include <algorithm>
 #include <array>
 #include <cmath>
-#include <cstdio>
 
 namespace cinnabar::tool {
 
 namespace {
 
+using bench::formatted;
 using trials::CampaignRun;
 
 struct Sum {
@@ -124,19 +125,13 @@ Json mutant_json(const CampaignRun& run) {
             {"what", run.noticed() ? Json(run.outcome.wrong) : Json()}};
 }
 
-std::string format(const char* layout, auto... values) {
-    char line[256];
-    std::snprintf(line, sizeof line, layout, values...);
-    return line;
-}
-
 std::string table_line(const CampaignRun& run) {
     const sim::Explored& explored = run.outcome.explored;
-    return format("%-26s %-18s %7s %11s %8.1f %8.1f %8s\n",
-                  std::string(run.tried.scenario->name).c_str(), kind_of(run).c_str(),
-                  grouped(explored.crash_points).c_str(), grouped(explored.images).c_str(),
-                  explored.states_log10, explored.not_tried_log10(),
-                  grouped(run.outcome.appends).c_str());
+    return formatted("%-26s %-18s %7s %11s %8.1f %8.1f %8s\n",
+                     std::string(run.tried.scenario->name).c_str(), kind_of(run).c_str(),
+                     grouped(explored.crash_points).c_str(), grouped(explored.images).c_str(),
+                     explored.states_log10, explored.not_tried_log10(),
+                     grouped(run.outcome.appends).c_str());
 }
 
 std::string again(const CampaignReport& report, const CampaignRun& run) {
@@ -280,8 +275,8 @@ std::string rate_text(const Sum& sum) {
 }
 
 std::string text_of(const CampaignReport& report) {
-    std::string text = format("%-26s %-18s %7s %11s %8s %8s %8s\n", "scenario", "domain", "crashes",
-                              "images", "all 10^", "left 10^", "appends");
+    std::string text = formatted("%-26s %-18s %7s %11s %8s %8s %8s\n", "scenario", "domain",
+                                 "crashes", "images", "all 10^", "left 10^", "appends");
     Sum all;
     for (const CampaignRun& run : report.runs) {
         if (run.is_mutant()) continue;
@@ -295,7 +290,7 @@ std::string text_of(const CampaignReport& report) {
         text += grouped(all.explored.images) + " images (" + grouped(all.images_distinct()) +
                 " distinct) at " + grouped(all.explored.crash_points) + " crash points, " +
                 count_text(violations(report), "violation") + "; " + rate_text(all) +
-                format("10^%.1f not tried\n", all.explored.not_tried_log10()) +
+                formatted("10^%.1f not tried\n", all.explored.not_tried_log10()) +
                 levels_text(all.explored);
     if (!report.broken.empty() && !report.any_violation() && report.interruption.empty())
         text += unnoticed(report);
@@ -308,8 +303,8 @@ std::string text_of(const CampaignReport& report) {
     if (!report.interruption.empty())
         text += "INCOMPLETE: " + report.interruption + "; " + grouped(report.runs.size()) + " of " +
                 grouped(report.runs_all) + " runs had finished\n";
-    return text + format("seed %llu, %.1f s\n", static_cast<unsigned long long>(report.seed),
-                         report.seconds);
+    return text + formatted("seed %llu, %.1f s\n", static_cast<unsigned long long>(report.seed),
+                            report.seconds);
 }
 
 }  // namespace cinnabar::tool

@@ -15,9 +15,9 @@
 #include <utility>
 
 #include "command_verdict.hpp"
-#include "crashkit/crash/printable.hpp"
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/subject.hpp"
+#include "crashkit/explain/text.hpp"
 #include "harness/progress.hpp"
 #include "interruption.hpp"
 #include "os/file.hpp"

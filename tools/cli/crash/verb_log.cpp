@@ -10,6 +10,7 @@
 #include "explain_log.hpp"
 #include "folder.hpp"
 #include "harness/progress.hpp"
+#include "harness/table.hpp"
 #include "interruption.hpp"
 #include "option_checks.hpp"
 #include "pool_options.hpp"
@@ -80,11 +81,6 @@ trials::CampaignOptions options_of(const LogVerb& verb, const trials::Scenario* 
     return options;
 }
 
-// What a process said before it died need not be text.
-std::string text_of(const Json& json) {
-    return json.dump(1, ' ', false, Json::error_handler_t::replace) + "\n";
-}
-
 ExitCode usage_error(const std::string& sentence, bool json) {
     return end_with(Error{Errc::invalid_argument, sentence, {}, {}}, json);
 }
@@ -130,7 +126,7 @@ ExitCode deliver(const LogVerb& verb, const CampaignReport& report) {
                            json);
     if (!json && verb.matrix) put(matrix_of(report));
     if (!json) put(text_of(report));
-    const ExitCode code = write_results(text_of(json_of(report)), verb.json_file);
+    const ExitCode code = write_results(bench::json_text(json_of(report)), verb.json_file);
     if (code != ExitCode::ok) return code;
     if (!report.interruption.empty()) say(report.interruption + ": the results are incomplete");
     if (report.any_violation()) say("violations were found; see the report");

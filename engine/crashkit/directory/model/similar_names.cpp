@@ -22,19 +22,13 @@ bool is_digit(unsigned char letter) {
 }
 
 std::string without_numbers(const std::string& text, size_t hexadecimal_min) {
-    std::string pattern, word;
-    for (const char letter : text + '/') {
-        if (std::isalnum(static_cast<unsigned char>(letter)) != 0) {
-            word += letter;
-            continue;
-        }
+    return replace_words(text + '/', [&](std::string word) {
         if (word.size() >= hexadecimal_min &&
             word.find_first_not_of("0123456789abcdefABCDEF") == word.npos)
             word.clear();
         std::erase_if(word, is_digit);
-        pattern += std::exchange(word, "") + letter;
-    }
-    return pattern;
+        return word;
+    });
 }
 
 // People seldom write a letter after a digit, or a capital after a small letter.

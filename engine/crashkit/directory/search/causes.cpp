@@ -2,7 +2,6 @@
 
 #include <fnmatch.h>
 
-#include <cctype>
 #include <numeric>
 #include <sstream>
 
@@ -17,21 +16,14 @@ namespace {
 // A hexadecimal word of four letters or more is one number.
 std::string with_numbers_hidden(const std::string& text) {
     constexpr const char* kDigits = "0123456789";
-    std::string hidden, word;
-    for (const char letter : text + ' ') {
-        if (std::isalnum(static_cast<unsigned char>(letter)) != 0) {
-            word += letter;
-            continue;
-        }
+    return replace_words(text, [&](std::string word) {
         if (word.size() >= 4 && word.find_first_of(kDigits) != word.npos &&
             word.find_first_not_of("0123456789abcdefABCDEFx") == word.npos)
             word = "N";
         for (size_t at = 0; (at = word.find_first_of(kDigits, at)) != word.npos;)
             word.replace(at, word.find_first_not_of(kDigits, at) - at, "N");
-        hidden += std::exchange(word, "") + letter;
-    }
-    hidden.pop_back();
-    return hidden;
+        return word;
+    });
 }
 
 // A random name differs between two runs. Its counterpart is the most similar that only `whole`
