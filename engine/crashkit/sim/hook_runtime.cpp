@@ -1,4 +1,4 @@
-// What hooked code calls (hooks.hpp): every entry point that gcc 12 and clang 14 emit for
+// What hooked code calls (hooks.hpp): every entry point that gcc emits for
 // -fsanitize=thread, and the announcement of base/crc32c.cpp; functions of the C library stand in
 // hooked_calls.cpp. Linked into hooked programs alone, and plain itself.
 //
@@ -76,15 +76,10 @@ CNB_HOOK_INLINE void atomic_store(volatile T* at, T value) {
 }
 
 template <class T>
-CNB_HOOK_INLINE T atomic_swap_if(volatile T* at, T expected, T next) {
+CNB_HOOK_INLINE bool atomic_compare_exchange(volatile T* at, T* expected, T next) {
     load<sizeof(T)>(const_cast<const T*>(at));
     store<sizeof(T)>(const_cast<const T*>(at));
-    return swap_if(at, expected, next);
-}
-
-template <class T>
-CNB_HOOK_INLINE bool atomic_compare_exchange(volatile T* at, T* expected, T next) {
-    const T found = atomic_swap_if(at, *expected, next);
+    const T found = swap_if(at, *expected, next);
     const bool swapped = found == *expected;
     *expected = found;
     return swapped;
@@ -101,18 +96,9 @@ CNB_HOOK_INLINE bool atomic_compare_exchange(volatile T* at, T* expected, T next
     void __tsan_##PREFIX##write##SIZE(void* at) { \
         store<SIZE>(at);                          \
     }
-#define CNB_HOOK_READ_WRITE(SIZE, PREFIX)              \
-    void __tsan_##PREFIX##read_write##SIZE(void* at) { \
-        load<SIZE>(at);                                \
-        store<SIZE>(at);                               \
-    }
-#define CNB_HOOK_SIZE(SIZE)                    \
-    CNB_HOOK_ACCESS(SIZE, )                    \
-    CNB_HOOK_ACCESS(SIZE, volatile_)           \
-    CNB_HOOK_ACCESS(SIZE, unaligned_)          \
-    CNB_HOOK_ACCESS(SIZE, unaligned_volatile_) \
-    CNB_HOOK_READ_WRITE(SIZE, )                \
-    CNB_HOOK_READ_WRITE(SIZE, unaligned_)
+#define CNB_HOOK_SIZE(SIZE) \
+    CNB_HOOK_ACCESS(SIZE, ) \
+    CNB_HOOK_ACCESS(SIZE, volatile_)
 
 #define CNB_HOOK_FETCH(TYPE, BITS, NAME, NEXT)                                         \
     TYPE __tsan_atomic##BITS##_##NAME(volatile TYPE* at, TYPE value, int) {            \
@@ -123,26 +109,22 @@ CNB_HOOK_INLINE bool atomic_compare_exchange(volatile T* at, T* expected, T next
                                                       TYPE next, int, int) {             \
         return atomic_compare_exchange(at, expected, next) ? 1 : 0;                      \
     }
-#define CNB_HOOK_ATOMIC(TYPE, BITS)                                                              \
-    TYPE __tsan_atomic##BITS##_load(const volatile TYPE* at, int) {                              \
-        return atomic_load(at);                                                                  \
-    }                                                                                            \
-    void __tsan_atomic##BITS##_store(volatile TYPE* at, TYPE value, int) {                       \
-        atomic_store(at, value);                                                                 \
-    }                                                                                            \
-    CNB_HOOK_FETCH(TYPE, BITS, exchange, value)                                                  \
-    CNB_HOOK_FETCH(TYPE, BITS, fetch_add, old + value)                                           \
-    CNB_HOOK_FETCH(TYPE, BITS, fetch_sub, old - value)                                           \
-    CNB_HOOK_FETCH(TYPE, BITS, fetch_and, old& value)                                            \
-    CNB_HOOK_FETCH(TYPE, BITS, fetch_or, old | value)                                            \
-    CNB_HOOK_FETCH(TYPE, BITS, fetch_xor, old ^ value)                                           \
-    CNB_HOOK_FETCH(TYPE, BITS, fetch_nand, ~(old & value))                                       \
-    CNB_HOOK_COMPARE_EXCHANGE(TYPE, BITS, strong)                                                \
-    CNB_HOOK_COMPARE_EXCHANGE(TYPE, BITS, weak)                                                  \
-    TYPE __tsan_atomic##BITS##_compare_exchange_val(volatile TYPE* at, TYPE expected, TYPE next, \
-                                                    int, int) {                                  \
-        return atomic_swap_if(at, expected, next);                                               \
-    }
+#define CNB_HOOK_ATOMIC(TYPE, BITS)                                        \
+    TYPE __tsan_atomic##BITS##_load(const volatile TYPE* at, int) {        \
+        return atomic_load(at);                                            \
+    }                                                                      \
+    void __tsan_atomic##BITS##_store(volatile TYPE* at, TYPE value, int) { \
+        atomic_store(at, value);                                           \
+    }                                                                      \
+    CNB_HOOK_FETCH(TYPE, BITS, exchange, value)                            \
+    CNB_HOOK_FETCH(TYPE, BITS, fetch_add, old + value)                     \
+    CNB_HOOK_FETCH(TYPE, BITS, fetch_sub, old - value)                     \
+    CNB_HOOK_FETCH(TYPE, BITS, fetch_and, old& value)                      \
+    CNB_HOOK_FETCH(TYPE, BITS, fetch_or, old | value)                      \
+    CNB_HOOK_FETCH(TYPE, BITS, fetch_xor, old ^ value)                     \
+    CNB_HOOK_FETCH(TYPE, BITS, fetch_nand, ~(old & value))                 \
+    CNB_HOOK_COMPARE_EXCHANGE(TYPE, BITS, strong)                          \
+    CNB_HOOK_COMPARE_EXCHANGE(TYPE, BITS, weak)
 
 extern "C" {
 
@@ -151,8 +133,6 @@ void __tsan_init() {
 }
 void __tsan_func_entry(void*) {}
 void __tsan_func_exit() {}
-void __tsan_ignore_thread_begin() {}
-void __tsan_ignore_thread_end() {}
 
 CNB_HOOK_SIZE(1)
 CNB_HOOK_SIZE(2)
@@ -166,9 +146,7 @@ void __tsan_read_range(void* at, size_t length) {
 void __tsan_write_range(void* at, size_t length) {
     store(at, length);
 }
-void __tsan_vptr_read(void** at) {
-    load<sizeof *at>(at);
-}
+
 void __tsan_vptr_update(void** at, void*) {
     store<sizeof *at>(at);
 }
