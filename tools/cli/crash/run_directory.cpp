@@ -7,7 +7,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <chrono>
 #include <cstdio>
 #include <fstream>
@@ -59,8 +58,9 @@ class CommandSubject final : public directory::Subject {
                     "the directory started with" +
                         (text.empty() ? "" : ": " + text),
                     true};
-        const std::string what = verdict_on_end(text_of_end(is_signal, ending.number, text), text,
-                                                !printed.empty(), request_.memory_bytes);
+        const std::string what =
+            verdict_on_end(text_of_end(is_signal, ending.number, text), text, !printed.empty(),
+                           request_.options.search.recovery_memory_bytes_max);
         if (what.starts_with(kCannotBeRun))
             throw directory::Failed(Errc::invalid_argument,
                                     "--recover-cmd '" + request_.recover_command + "': " + what);
@@ -156,37 +156,21 @@ Result<std::vector<std::string>> read_accepted(const std::string& path) {
 Result<crash::Report> test_directory(const RunRequest& request) {
     auto accepted = read_accepted(request.accepted_file);
     if (!accepted) return fail(accepted.error());
-    if (!request.failing_calls.empty())
+    if (request.options.failing_calls.any())
         if (const auto kept = keep_input(); !kept) return fail(kept.error());
-    const auto fails = [&](const char* kind) {
-        return std::ranges::count(request.failing_calls, kind) > 0;
-    };
     bench::TerminalProgress progress;
-    const crash::DirectoryOptions options{
-        .model = request.model == "ext4" ? crash::FileModel::ext4 : crash::FileModel::posix,
-        .sector_bytes = request.sector_bytes,
-        .search_time_max = duration_of(request.seconds),
-        .workload_time_max = duration_of(request.workload_seconds),
-        .bytes_max = request.directory_bytes,
-        .search = request.search_options(),
-        .on_progress =
-            [&](const std::string& text) {
-                progress.by_now(text);
-                return !Interruption::has_come();
-            },
-        .jobs = request.jobs,
-        .replies_acknowledge = !request.is_printed_only,
-        .failing_calls = {fails("sync"), fails("write"), fails("rename"), request.failing_runs,
-                          fails("kill"), request.restarts, request.keeps_going},
-        .uses_recording = request.uses_recording,
-        .completes_rounds = request.completes_rounds,
-        .accepted = std::move(*accepted)};
+    crash::DirectoryOptions options = request.options;
+    options.accepted = std::move(*accepted);
+    options.on_progress = [&](const std::string& text) {
+        progress.by_now(text);
+        return !Interruption::has_come();
+    };
     CommandSubject subject(request);
     return directory::run_subject(request.directory, subject, options);
 }
 
 Result<void> replay_directory(const RunRequest& request) {
-    return crash::restore_directory(request.image_folder, request.replay, request.replayed_file);
+    return crash::restore_directory(request.image_folder(), request.replay, request.replayed_file);
 }
 
 }  // namespace cinnabar::tool

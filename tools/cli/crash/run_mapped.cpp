@@ -27,7 +27,7 @@ namespace {
 
 using crash::Event;
 
-constexpr uint64_t kMappedSearchSeconds = 60;
+constexpr std::chrono::milliseconds kMappedSearchTime(60'000);
 constexpr const char* kLeftNote = "left.txt";  // the mark of the file at the end of the last run
 
 void clear(const Notes& notes) {
@@ -97,7 +97,6 @@ class CommandTest {
     CommandTest(const CommandTest&) = delete;
     CommandTest& operator=(const CommandTest&) = delete;
 
-    const crash::Options& options() const { return options_; }
     bool has_opened_an_image() const { return command_.has_opened_an_image(); }
 
     Result<crash::MappedSubject> start() {
@@ -123,7 +122,7 @@ class CommandTest {
     // creates its own file there again.
     Result<crash::Play> record_recovery(std::span<const std::byte> image) {
         const Notes notes{request_.notes().path_of("inside.")};
-        const std::string path = request_.image_folder + "/cinnabar-image";
+        const std::string path = request_.image_folder() + "/cinnabar-image";
         clear(notes);
         ::unlink(path.c_str());
         if (const auto written = explain::write_file(path, image); !written)
@@ -132,9 +131,8 @@ class CommandTest {
             .become = [&] { command_.become(path, ::open("/dev/null", O_WRONLY)); },
             .file = path,
             .notes = notes,
-            .sector_bytes = request_.sector_bytes,
-            .time_max = 4 * std::min(options_.recovery_time_max, duration_of(UINT64_MAX)) +
-                        std::chrono::seconds(20),
+            .sector_bytes = request_.options.sector_bytes,
+            .time_max = 4 * options_.recovery_time_max + std::chrono::seconds(20),
         });
         ::unlink(path.c_str());
         if (!ending) return fail(ending.error());
@@ -160,8 +158,9 @@ class CommandTest {
     const RunRequest& request_;
     const MappedRecording& recording_;
     Descendants descendants_;
-    RecoveryCommand command_{request_.recover_command, request_.notes(), request_.memory_bytes};
-    const crash::Options options_ = request_.search_options();
+    RecoveryCommand command_{request_.recover_command, request_.notes(),
+                             request_.options.search.recovery_memory_bytes_max};
+    const crash::Options& options_ = request_.options.search;
     const crash::Test test_{.recover_file = [this](auto& image) { return command_.run(image); }};
     const crash::History history_;
     std::optional<crash::Workers> workers_{std::in_place, test_, options_};
@@ -179,8 +178,8 @@ Result<std::string> record_workload(const RunRequest& request) {
                               },
                           .file = request.file,
                           .notes = notes,
-                          .sector_bytes = request.sector_bytes,
-                          .time_max = duration_of(request.workload_seconds),
+                          .sector_bytes = request.options.sector_bytes,
+                          .time_max = request.options.workload_time_max,
                           .waits_for_descendants = true});
     notes.write(kLeftNote, crash::FileBefore(request.file).mark());
     if (notes.read(kTogetherNote))
@@ -240,10 +239,10 @@ Result<crash::Report> search(const RunRequest& request, const MappedRecording& r
         shown = now;
         progress.by_now(stage + search.progress());
     };
-    const uint64_t seconds = request.seconds == 0 ? kMappedSearchSeconds : request.seconds;
-    auto report =
-        crash::test_mapped(*subject, test.options(),
-                           {.time_max = duration_of(seconds), .is_first_pass_certain = true});
+    const auto time = request.options.search_time_max;
+    auto report = crash::test_mapped(
+        *subject, request.options.search,
+        {.time_max = time.count() == 0 ? kMappedSearchTime : time, .is_first_pass_certain = true});
     if (!report) return report;
     for (const crash::Violation& violation : report->violations)
         if (violation.what.starts_with(kCannotBeRun))
@@ -286,8 +285,8 @@ Result<crash::Report> test_file(const RunRequest& request) {
     const std::string left = request.notes().read(kLeftNote).value_or("");
     if (const auto begun = begin_run(request); !begun) return fail(begun.error());
     crash::FileBefore::forget(request.before_folder());
-    explain::remove_violations(request.image_folder, ".image");
-    explain::remove_violations(request.page_folder, ".html");
+    explain::remove_violations(request.image_folder(), ".image");
+    explain::remove_violations(request.page_folder(), ".html");
     const crash::FileBefore before(request.file);
     const SideFiles side_files(request.file);
     const auto ending = record_workload(request);

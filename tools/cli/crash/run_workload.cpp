@@ -89,12 +89,6 @@ std::string shell_word(const std::string& word) {
 
 }  // namespace
 
-std::chrono::milliseconds duration_of(uint64_t seconds) {
-    constexpr std::chrono::hours ever(24 * 365);  // more seconds are as many as these
-    constexpr uint64_t seconds_max = std::chrono::seconds(ever).count();
-    return std::chrono::seconds(std::min(seconds, seconds_max));
-}
-
 void execute(const std::vector<std::string>& command) {
     std::vector<char*> words;
     for (const std::string& word : command) words.push_back(const_cast<char*>(word.c_str()));
@@ -109,31 +103,17 @@ void execute(const std::vector<std::string>& command) {
     ::_exit(127);
 }
 
-crash::Options RunRequest::search_options() const {
-    return {
-        .seed = seed,
-        .images_per_crash_point_max = images,
-        .random_images = random_images,
-        .recovery_time_max = std::chrono::milliseconds(std::min<uint64_t>(milliseconds, INT64_MAX)),
-        .recovery_memory_bytes_max = memory_bytes,
-        .violations_max = violations,
-        .recovery_crashes_max = recovery_crashes,
-        .fixes_max = fixes,
-        .image_folder = image_folder,
-        .page_folder = page_folder};
-}
-
 std::string RunRequest::command_of(const std::string& line, size_t violation) const {
     const bool of_file = directory.empty();
     const std::string image =
         "violation-" + std::to_string(violation + 1) + (of_file ? ".image" : ".replayed");
     std::string text = "cinnabar crash run " +
                        (of_file ? "--file " + shell_word(file) : "--dir " + shell_word(directory)) +
-                       " --image-dir " + shell_word(image_folder) + " --recover-cmd " +
+                       " --image-dir " + shell_word(image_folder()) + " --recover-cmd " +
                        shell_word(recover_command) + " --replay " + shell_word(line) + " --image " +
                        shell_word(image);
-    if (of_file && sector_bytes != RunRequest().sector_bytes)
-        text += " --sector-bytes " + std::to_string(sector_bytes);
+    if (of_file && options.sector_bytes != RunRequest().options.sector_bytes)
+        text += " --sector-bytes " + std::to_string(options.sector_bytes);
     text += workload.empty() ? "" : " --";
     for (const std::string& word : workload) text += " " + shell_word(word);
     return text;

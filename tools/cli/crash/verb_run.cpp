@@ -29,11 +29,11 @@ namespace {
 
 Result<void> check(const RunRequest& verb) {
     if (const auto there = check_folder(
-            verb.image_folder, " (--image-dir), preferably in memory, such as under /dev/shm");
+            verb.image_folder(), " (--image-dir), preferably in memory, such as under /dev/shm");
         !there)
         return there;
-    if (!verb.page_folder.empty())
-        if (const auto there = check_folder(verb.page_folder, " (--page)"); !there) return there;
+    if (!verb.page_folder().empty())
+        if (const auto there = check_folder(verb.page_folder(), " (--page)"); !there) return there;
     const auto resolved = [](const std::string& path) {
         return std::filesystem::path(crash::without_links(path));
     };
@@ -41,21 +41,22 @@ Result<void> check(const RunRequest& verb) {
     const auto is_in = [&](const std::string& own) {
         return !own.empty() && (file == resolved(own) || file.parent_path() == resolved(own));
     };
-    for (const std::string& own : {verb.image_folder, verb.notes_folder(), verb.before_folder()})
+    for (const std::string& own : {verb.image_folder(), verb.notes_folder(), verb.before_folder()})
         if (is_in(own))
             return fail(Errc::invalid_argument,
                         "--image-dir: '" + verb.file +
                             "' is in that directory, whose files are overwritten; use a separate "
                             "directory for images");
-    if (is_in(verb.page_folder) && file.filename().native().starts_with("violation-"))
+    if (is_in(verb.page_folder()) && file.filename().native().starts_with("violation-"))
         return fail(
             Errc::invalid_argument,
             "--page: '" + verb.file + "' is in that directory and would be overwritten by a page");
     if (!verb.json_file.empty() && file == resolved(verb.json_file))
         return fail(Errc::invalid_argument,
                     "--json: '" + verb.file + "' is the workload's file; choose another name");
-    if (verb.memory_bytes == 0) return fail(Errc::invalid_argument, "--memory: '0' is below 1");
-    if (const uint64_t bytes = verb.sector_bytes;
+    if (verb.options.search.recovery_memory_bytes_max == 0)
+        return fail(Errc::invalid_argument, "--memory: '0' is below 1");
+    if (const uint64_t bytes = verb.options.sector_bytes;
         bytes != 8 && (bytes < 64 || bytes > 4096 || !std::has_single_bit(bytes)))
         return fail(Errc::invalid_argument,
                     "--sector-bytes: with --file, use 8 or a power of two from 64 to 4096");
@@ -67,11 +68,11 @@ Result<void> check(const RunRequest& verb) {
 
 // It is this command's until it ends.
 Result<void> claim_folder(const RunRequest& verb) {
-    const int folder = ::open(verb.image_folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    const int folder = ::open(verb.image_folder().c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (folder < 0 || ::flock(folder, LOCK_EX | LOCK_NB) == 0) return {};
     ::close(folder);
     return fail(Errc::invalid_argument, "--image-dir: another crash run is using '" +
-                                            verb.image_folder + "'; choose another directory");
+                                            verb.image_folder() + "'; choose another directory");
 }
 
 // As people see it: the whole command in the place of the line that names an image.
@@ -135,7 +136,7 @@ ExitCode crash_run(const RunRequest& verb) {
         return end_with(
             Error{Errc::invalid_argument, "--dir or --file is required; see --help", {}, {}},
             false);
-    if (verb.workload.empty() && !verb.uses_recording &&
+    if (verb.workload.empty() && !verb.options.uses_recording &&
         (verb.replay.empty() || verb.directory.empty()))
         return end_with(
             Error{Errc::invalid_argument, "workload is required, after '--'; see --help", {}, {}},
@@ -199,19 +200,30 @@ constexpr const char* kMore =
     "'cinnabar-run' and 'cinnabar-before' in that directory, and deletes the violation-N.image\n"
     "and violation-N.html files of earlier runs.\n";
 
+// More than a year counts as a year.
+template <class Unit>
+void add_time_option(CLI::App& app, const char* name, std::chrono::milliseconds& time,
+                     const char* help) {
+    static constexpr uint64_t kMost = Unit(std::chrono::years(1)).count();
+    const auto set = [&time](uint64_t count) { time = Unit(std::min(count, kMost)); };
+    app.add_option_function<uint64_t>(name, set, help)->check(number_from(1));
+}
+
 // The options that decide which images are tried.
-void add_search_options(CLI::App& app, RunRequest& verb) {
-    app.add_option("--seed", verb.seed, "Seed for the random images [1]")->check(number_from(0));
-    app.add_option("--images", verb.images, "Maximum number of images per crash point [1000]")
+void add_search_options(CLI::App& app, crash::DirectoryOptions& options) {
+    app.add_option("--seed", options.search.seed, "Seed for the random images [1]")
+        ->check(number_from(0));
+    app.add_option("--images", options.search.images_per_crash_point_max,
+                   "Maximum number of images per crash point [1000]")
         ->check(number_from(1));
-    app.add_option("--seconds", verb.seconds,
-                   "Time budget: the search first tries a few images at every crash point, then "
-                   "more for this long [--dir: 5 to 30; --file: 60]")
-        ->check(number_from(1));
-    app.add_option("--random", verb.random_images,
+    add_time_option<std::chrono::seconds>(
+        app, "--seconds", options.search_time_max,
+        "Time budget: the search first tries a few images at every crash point, then "
+        "more for this long [--dir: 5 to 30; --file: 60]");
+    app.add_option("--random", options.search.random_images,
                    "How many of those images are chosen at random [100]")
         ->check(number_from(0));
-    app.add_option("--sector-bytes", verb.sector_bytes,
+    app.add_option("--sector-bytes", options.sector_bytes,
                    "Size of the unit that a disk writes atomically [512]")
         ->check(number_from(1));
 }
@@ -227,27 +239,38 @@ CLI::Option* add_target_options(CLI::App& app, RunRequest& verb) {
         ->excludes(directory)
         ->check(not_empty())
         ->type_name("PATH");
-    app.add_option("--model", verb.model,
-                   "What survives without a sync: nothing for certain (posix), or what ext4 keeps "
-                   "in order [posix]")
+    const auto set_model = [&verb](const std::string& name) {
+        verb.options.model = name == "ext4" ? crash::FileModel::ext4 : crash::FileModel::posix;
+    };
+    app.add_option_function<std::string>(
+           "--model", set_model,
+           "What survives without a sync: nothing for certain (posix), or what ext4 keeps "
+           "in order [posix]")
         ->needs(directory)
         ->transform(CLI::IsMember({"posix", "ext4"}, CLI::ignore_case).description(""))
         ->type_name("posix|ext4");
-    add_size_option(app, "--dir-size", verb.directory_bytes,
+    add_size_option(app, "--dir-size", verb.options.bytes_max,
                     "Limit on the data of --dir plus its recording [4G]")
         ->needs(directory);
     return directory;
 }
 
 void add_directory_options(CLI::App& app, RunRequest& verb, CLI::Option* directory) {
-    app.add_option("--jobs", verb.jobs,
+    app.add_option("--jobs", verb.options.jobs,
                    "Number of recoveries that run at a time; each finds its number, from 0, in "
                    "$CINNABAR_SLOT [1]")
         ->needs(directory)
         ->check(number_from(1));
+    crash::FailingCalls& calls = verb.options.failing_calls;
+    const auto set_calls = [&calls](const std::set<std::string>& kinds) {
+        calls.syncs = kinds.contains("sync");
+        calls.writes = kinds.contains("write");
+        calls.renames = kinds.contains("rename");
+        calls.kills = kinds.contains("kill");
+    };
     auto* failing =
-        app.add_option(
-               "--fail", verb.failing_calls,
+        app.add_option_function<std::set<std::string>>(
+               "--fail", set_calls,
                "Run the workload again for each of these calls, and make that call fail, or kill "
                "and restart the workload there; DIR is rewritten before each run")
             ->needs(directory)
@@ -256,16 +279,16 @@ void add_directory_options(CLI::App& app, RunRequest& verb, CLI::Option* directo
             ->transform(CLI::IsMember({"sync", "write", "rename", "kill"}, CLI::ignore_case)
                             .description(""))
             ->type_name("sync,write,rename,kill");
-    app.add_option("--fail-runs", verb.failing_runs, "Maximum number of runs for --fail [50]")
+    app.add_option("--fail-runs", calls.runs_max, "Maximum number of runs for --fail [50]")
         ->needs(failing)
         ->check(number_from(1));
-    app.add_flag("--restart", verb.restarts,
+    app.add_flag("--restart", calls.restarts,
                  "After each failing call, run the workload once more with the page cache intact")
         ->needs(failing);
-    app.add_flag("--keep-going", verb.keeps_going,
+    app.add_flag("--keep-going", calls.keeps_going,
                  "Go on with --fail after a violation, and report each cause once")
         ->needs(failing);
-    app.add_flag("--complete", verb.completes_rounds,
+    app.add_flag("--complete", verb.options.completes_rounds,
                  "Complete the rounds of the search however long that takes, so that the verdict "
                  "is the same on every machine")
         ->needs(directory);
@@ -275,10 +298,11 @@ void add_directory_options(CLI::App& app, RunRequest& verb, CLI::Option* directo
         ->check(not_empty())
         ->type_name("FILE");
     auto* printed_only =
-        app.add_flag("--printed-only", verb.is_printed_only,
-                     "Count output from when it is printed, and not from the reply that led to it")
+        app.add_flag_callback(
+               "--printed-only", [&verb] { verb.options.replies_acknowledge = false; },
+               "Count output from when it is printed, and not from the reply that led to it")
             ->needs(directory);
-    app.add_flag("--recorded", verb.uses_recording,
+    app.add_flag("--recorded", verb.options.uses_recording,
                  "Search the recording of the last run in the image directory, without running the "
                  "workload")
         ->needs(directory)
@@ -290,12 +314,13 @@ void add_directory_options(CLI::App& app, RunRequest& verb, CLI::Option* directo
 
 void add_crash_run(CLI::App& program, Chosen& chosen) {
     auto verb = std::make_shared<RunRequest>();
+    crash::Options& search = verb->options.search;
     auto* app = program.add_subcommand("run",
                                        "Crash-test a program: run its recovery on the states that "
                                        "a power failure could leave in its files");
     app->footer(kMore);
     add_directory_options(*app, *verb, add_target_options(*app, *verb));
-    app->add_option("--image-dir", verb->image_folder,
+    app->add_option("--image-dir", search.image_folder,
                     "Directory for crash images; failing images are kept there")
         ->required()
         ->check(not_empty())
@@ -305,20 +330,22 @@ void add_crash_run(CLI::App& program, Chosen& chosen) {
         ->required()
         ->check(not_empty())
         ->type_name("CMD");
-    add_search_options(*app, *verb);
+    add_search_options(*app, verb->options);
     app->get_option("--complete")->excludes("--seconds");
-    app->add_option("--milliseconds", verb->milliseconds, "Timeout for one recovery [10000]")
-        ->check(number_from(1));
-    add_size_option(*app, "--memory", verb->memory_bytes, "Memory limit for one recovery [1G]");
-    app->add_option("--workload-seconds", verb->workload_seconds, "Timeout for the workload [600]")
-        ->check(number_from(1));
-    app->add_option("--violations", verb->violations,
+    add_time_option<std::chrono::milliseconds>(*app, "--milliseconds", search.recovery_time_max,
+                                               "Timeout for one recovery [10000]");
+    add_size_option(*app, "--memory", search.recovery_memory_bytes_max,
+                    "Memory limit for one recovery [1G]");
+    add_time_option<std::chrono::seconds>(*app, "--workload-seconds",
+                                          verb->options.workload_time_max,
+                                          "Timeout for the workload [600]");
+    app->add_option("--violations", search.violations_max,
                     "Stop after this many failing images [10], or after 3 that hang")
         ->check(number_from(1));
-    app->add_option("--recovery-crashes", verb->recovery_crashes,
+    app->add_option("--recovery-crashes", search.recovery_crashes_max,
                     "Number of recoveries that are themselves crash-tested [40]")
         ->check(number_from(0));
-    app->add_option("--fixes", verb->fixes,
+    app->add_option("--fixes", search.fixes_max,
                     "Number of suggested fixes to try; 0 also disables the search of --file at "
                     "earlier crash points [3]")
         ->check(number_from(0));
@@ -329,7 +356,7 @@ void add_crash_run(CLI::App& program, Chosen& chosen) {
     app->add_option("--junit", verb->junit_file, "Write the report to FILE as JUnit XML")
         ->check(not_empty())
         ->type_name("FILE");
-    app->add_option("--page", verb->page_folder, "Write an HTML page for each violation to DIR")
+    app->add_option("--page", search.page_folder, "Write an HTML page for each violation to DIR")
         ->type_name("DIR");
     auto* replay =
         app->add_option("--replay", verb->replay,
@@ -344,11 +371,12 @@ void add_crash_run(CLI::App& program, Chosen& chosen) {
     image->needs(replay);
     app->add_option("workload", verb->workload, "The program to test and its arguments, after '--'")
         ->type_name("WORKLOAD");
-    run_when_chosen(*app, chosen, [verb, app] {
-        if (verb->completes_rounds && app->count("--images") == 0) verb->images = UINT32_MAX;
+    run_when_chosen(*app, chosen, [verb, app, &search] {
+        if (verb->options.completes_rounds && app->count("--images") == 0)
+            search.images_per_crash_point_max = UINT32_MAX;
         // The workload may go elsewhere.
-        for (std::string* path : {&verb->file, &verb->directory, &verb->image_folder,
-                                  &verb->page_folder, &verb->replayed_file})
+        for (std::string* path : {&verb->file, &verb->directory, &search.image_folder,
+                                  &search.page_folder, &verb->replayed_file})
             if (!path->empty()) *path = std::filesystem::absolute(*path).string();
         return crash_run(*verb);
     });
