@@ -20,10 +20,10 @@ namespace {
 
 // Reaps the children that have ended, and returns the names of the others.
 std::map<pid_t, std::string> running_children() {
-    pid_t ended = 0;
-    while ((ended = ::waitpid(-1, nullptr, WNOHANG)) > 0) continue;
+    while (::waitpid(-1, nullptr, WNOHANG) > 0) continue;
     std::map<pid_t, std::string> children;
-    if (ended < 0) return children;
+    if (siginfo_t any = {}; ::waitid(P_ALL, 0, &any, WEXITED | WNOHANG | WNOWAIT | __WALL) != 0)
+        return children;
     for (const auto& entry : std::filesystem::directory_iterator("/proc")) {
         std::ostringstream text;
         text << std::ifstream(entry.path() / "stat").rdbuf();
@@ -42,13 +42,31 @@ LeftoverProcesses::LeftoverProcesses() : earlier_(running_children()) {
     ::prctl(PR_SET_CHILD_SUBREAPER, 1);
 }
 
+std::map<pid_t, std::string> LeftoverProcesses::running() const {
+    auto children = running_children();
+    for (const auto& [pid, name] : earlier_) children.erase(pid);
+    return children;
+}
+
+std::string LeftoverProcesses::kill() const {
+    const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(5);
+    for (;; std::this_thread::sleep_for(std::chrono::milliseconds(1))) {
+        std::string numbers;
+        for (const auto& [pid, name] : running()) {
+            ::kill(pid, SIGKILL);
+            numbers += " " + std::to_string(pid);
+        }
+        if (numbers.empty() || std::chrono::steady_clock::now() > deadline)
+            return numbers.empty() ? "" : "; these of its processes cannot be killed:" + numbers;
+    }
+}
+
 void LeftoverProcesses::wait() const {
     const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(5);
     while (!Interruption::has_come()) {
         std::string names;
-        for (const auto& [pid, name] : running_children())
-            if (!earlier_.contains(pid))
-                names += " " + std::to_string(pid) + " " + services::in_quotes(name);
+        for (const auto& [pid, name] : running())
+            names += " " + std::to_string(pid) + " " + services::in_quotes(name);
         if (names.empty()) return;
         if (std::chrono::steady_clock::now() > deadline)
             services::throw_error(Errc::aborted,

@@ -1,4 +1,4 @@
-// The processes that a command leaves running. They may still change its private view.
+// The processes that a command leaves running. Each function reaps the children that have ended.
 #pragma once
 
 #include <sys/types.h>
@@ -15,6 +15,10 @@ class LeftoverProcesses {
 
     // Gives them five seconds to end, and otherwise throws `aborted` with their names.
     void wait() const;
+    // Returns the end of a sentence that names those which outlast five seconds, or nothing.
+    std::string kill() const;
+    // Their numbers and names.
+    std::map<pid_t, std::string> running() const;
 
   private:
     std::map<pid_t, std::string> earlier_;  // A shell may have started children before its exec.

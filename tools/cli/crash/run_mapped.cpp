@@ -14,9 +14,9 @@
 #include "crashkit/crash/file_before.hpp"
 #include "crashkit/crash/mapped_subject.hpp"
 #include "crashkit/explain/image_file.hpp"
-#include "descendants.hpp"
 #include "harness/progress.hpp"
 #include "interruption.hpp"
+#include "leftover_processes.hpp"
 #include "output.hpp"
 #include "recovery_command.hpp"
 #include "side_files.hpp"
@@ -157,7 +157,7 @@ class CommandTest {
 
     const RunRequest& request_;
     const MappedRecording& recording_;
-    Descendants descendants_;
+    const LeftoverProcesses descendants_;
     RecoveryCommand command_{request_.recover_command, request_.notes(),
                              request_.options.search.recovery_memory_bytes_max};
     const crash::Options& options_ = request_.options.search;

@@ -11,8 +11,8 @@
 #include <cstring>
 #include <filesystem>
 
-#include "descendants.hpp"
 #include "interruption.hpp"
+#include "leftover_processes.hpp"
 #include "output.hpp"
 
 namespace cinnabar::tool {
@@ -51,26 +51,27 @@ std::string wrong_end(int status) {
     return "the workload exited with code " + std::to_string(WEXITSTATUS(status));
 }
 
-std::string wait_for(Descendants& processes, const Recorded& program) {
+std::string wait_for(pid_t first, const LeftoverProcesses& processes, const Recorded& program) {
     using Clock = std::chrono::steady_clock;
     constexpr std::chrono::seconds kSilence(5);
     const auto end = Clock::now() + program.time_max;
     std::optional<Clock::time_point> told_at;
-    for (; !processes.have_ended(); ::usleep(1000)) {
+    for (std::optional<int> status;; ::usleep(status ? 10'000 : 1000)) {
+        if (int now = 0; !status && ::waitpid(first, &now, WNOHANG) == first) status = now;
+        if (status && processes.running().empty()) return wrong_end(*status);
         if (Interruption::has_come()) return Interruption::text() + processes.kill();
-        if (processes.status() && !program.waits_for_descendants) return processes.kill();
-        if (processes.status() && !told_at) told_at = Clock::now() + kSilence;
+        if (status && !program.waits_for_descendants) return processes.kill();
+        if (status && !told_at) told_at = Clock::now() + kSilence;
         if (told_at && Clock::now() >= *told_at) {
             told_at = Clock::time_point::max();
             say("the workload's main process has exited; waiting for its child processes");
         }
         if (Clock::now() >= end)
-            return (processes.status() ? "the workload's child processes" : "the workload") +
+            return (status ? "the workload's child processes" : "the workload") +
                    std::string(" did not finish within ") +
                    std::to_string(program.time_max.count() / 1000) + " s (--workload-seconds)" +
                    processes.kill();
     }
-    return wrong_end(*processes.status());
 }
 
 // For a shell.
@@ -122,13 +123,13 @@ std::string RunRequest::command_of(const std::string& line, size_t violation) co
 Result<std::string> record(const Recorded& program) {
     const auto preload = find_preload();
     if (!preload) return preload;
-    Descendants processes;
+    std::signal(SIGCHLD, SIG_DFL);  // Children are reaped unseen if it is ignored.
+    const LeftoverProcesses processes;
     const pid_t child = ::fork();
     if (child == 0) become_recorded(program, *preload);
     if (child < 0)
         return fail(Errc::io, std::string("cannot start a process: ") + std::strerror(errno));
-    processes.began_with(child);
-    return wait_for(processes, program);
+    return wait_for(child, processes, program);
 }
 
 }  // namespace cinnabar::tool
