@@ -4,7 +4,6 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include <cstring>
 #include <ctime>
 
 namespace cinnabar::crash {
@@ -50,13 +49,6 @@ void Desk::set(uint32_t to) {
 void Desk::begin(Phase next) {
     phase = next;
     begun = std::chrono::steady_clock::now();
-}
-
-bool Desk::put(std::string_view bytes) {
-    if (bytes.size() > kTextMax) return false;
-    length = bytes.size();
-    std::memcpy(text, bytes.data(), bytes.size());
-    return true;
 }
 
 bool Desk::wait_while(uint32_t is, std::chrono::steady_clock::time_point until) const {

@@ -7,7 +7,6 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <string_view>
 
 #include "cinnabar/crash.hpp"
 
@@ -39,12 +38,7 @@ struct Desk {
     bool check = false;
     bool tell_written = false;
     Domain domain = Domain::cache_line;  // for a recording
-    // Of the reply.
-    bool recovered = false;
-    bool unavailable = false;  // what the text says was not to be had, and nothing was recovered
-    ViolationKind kind = ViolationKind::wrong;
-    bool written = false;  // recovery stored to its image
-    // Of either.
+    // The reply is a packed Outcome of this length.
     size_t length = 0;
     // Of the worker.
     std::atomic<Phase> phase{Phase::first};
@@ -52,14 +46,12 @@ struct Desk {
     std::atomic<pid_t> worker{0};
     int end_code = 0;  // as waitid gives them
     int end_status = 0;
-    char text[kTextMax] = {};
+    char reply[kTextMax + 64] = {};  // The fields beside the text are small.
 
     // Sets the word, if it is `from`, and wakes who waits for it.
     bool change(uint32_t from, uint32_t to);
     void set(uint32_t to);
     void begin(Phase next);
-    // False: it is too long.
-    bool put(std::string_view bytes);
     // Until the word is another one, or the time is up; true: it is another one.
     bool wait_while(uint32_t is, std::chrono::steady_clock::time_point until) const;
     // Until the word is this one: of a process that is killed where it never will be. False: the

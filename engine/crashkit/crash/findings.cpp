@@ -6,6 +6,7 @@
 #include <cmath>
 #include <utility>
 
+#include "crashkit/crash/thrown_by.hpp"
 #include "crashkit/explain/image_file.hpp"
 #include "crashkit/explain/page.hpp"
 #include "crashkit/explain/violation.hpp"
@@ -23,6 +24,18 @@ bool have_one_cause(const Explanation& one, const Explanation& other) {
 }
 
 }  // namespace
+
+// An oracle may quote the whole digest.
+Verdict ask_oracle(const Oracle& check, std::string_view digest, const History& history) {
+    constexpr size_t kWordsMax = size_t{64} << 10;
+    std::string what;
+    const auto thrown = thrown_by([&] { what = check(digest, history); });
+    if (thrown) what = *thrown;
+    if (what.size() > kWordsMax)
+        what = what.substr(0, kWordsMax - 64) + "... (" + size_text(what.size()) + " in all)";
+    if (thrown) return {ViolationKind::oracle_threw, "the oracle threw: " + what};
+    return {ViolationKind::wrong, what};
+}
 
 bool is_same_failure(const Verdict& verdict, const Violation& violation) {
     return verdict.kind == violation.kind &&

@@ -23,6 +23,8 @@ struct Verdict {
     bool is_refusal = false;
 };
 
+Verdict ask_oracle(const Oracle& check, std::string_view digest, const History& history);
+
 // Whether the two differ only in numbers and quoted data.
 bool is_same_failure(const Verdict& verdict, const Violation& violation);
 

@@ -162,7 +162,7 @@ std::optional<MappedExplainer::Promise> MappedExplainer::early_acknowledgement()
             if (const size_t number = without.begin(operation.what);
                 operation.acknowledged && number < last)
                 without.acknowledge(number);
-        if (judge_.ask_oracle(judgement.digest, without).what.empty())
+        if (ask_oracle(subject_.check, judgement.digest, without).what.empty())
             return Promise{last, "operation " + std::to_string(last) + " is acknowledged"};
     }
     return std::nullopt;

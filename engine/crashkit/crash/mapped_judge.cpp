@@ -1,7 +1,5 @@
 #include "crashkit/crash/mapped_judge.hpp"
 
-#include "crashkit/crash/thrown_by.hpp"
-
 namespace cinnabar::crash {
 
 void MappedJudge::move_to(uint64_t printed) {
@@ -32,20 +30,11 @@ MappedJudge::Judgement MappedJudge::judgement_of(const Outcome& outcome) {
     }
     auto known = verdicts_.find(outcome.text);
     if (known == verdicts_.end())
-        known = verdicts_.emplace(outcome.text, ask_oracle(outcome.text, subject_.history)).first;
+        known =
+            verdicts_
+                .emplace(outcome.text, ask_oracle(subject_.check, outcome.text, subject_.history))
+                .first;
     return {known->second, outcome.text};
-}
-
-// An oracle may quote the whole digest.
-Verdict MappedJudge::ask_oracle(const std::string& digest, const History& history) const {
-    constexpr size_t kWordsMax = size_t{64} << 10;
-    std::string what;
-    const auto thrown = thrown_by([&] { what = subject_.check(digest, history); });
-    if (thrown) what = *thrown;
-    if (what.size() > kWordsMax)
-        what = what.substr(0, kWordsMax - 64) + "... (" + size_text(what.size()) + " in all)";
-    if (thrown) return {ViolationKind::oracle_threw, "the oracle threw: " + what};
-    return {ViolationKind::wrong, what};
 }
 
 }  // namespace cinnabar::crash

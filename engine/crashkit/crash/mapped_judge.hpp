@@ -23,7 +23,6 @@ class MappedJudge {
     // The arguments are those of Workers::recover. After a failure of the system every image
     // passes.
     Judgement judge(bool check, bool tell_written = false);
-    Verdict ask_oracle(const std::string& digest, const History& history) const;
 
     uint64_t hangs() const { return hangs_; }
     // An error without a message is an interruption.

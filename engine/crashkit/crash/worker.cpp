@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 
+#include "crashkit/crash/fields.hpp"
 #include "crashkit/crash/recovered_image.hpp"
 #include "crashkit/crash/unavailable.hpp"
 #include "crashkit/crash/worker_image.hpp"
@@ -20,9 +21,9 @@ Outcome recover(Desk& desk, Recovery& recovery) {
     desk.begin(Phase::first);
     recovery.renew();
     const std::string digest = recovery.run();
-    desk.written = (desk.check || desk.tell_written) && recovery.written();
-    if (!desk.check) return {true, {}, digest};
-    if (desk.written) {
+    const bool written = (desk.check || desk.tell_written) && recovery.written();
+    if (!desk.check) return {true, {}, digest, written};
+    if (written) {
         desk.begin(Phase::again);
         const std::string again = recovery.run();
         if (again != digest) return differs(ViolationKind::not_idempotent, digest, again);
@@ -31,7 +32,7 @@ Outcome recover(Desk& desk, Recovery& recovery) {
     recovery.renew();
     const std::string repeated = recovery.run();
     if (repeated != digest) return differs(ViolationKind::not_deterministic, digest, repeated);
-    return {true, {}, digest};
+    return {true, {}, digest, written};
 }
 
 // Whatever leaves the recovery, as an outcome.
@@ -56,15 +57,11 @@ Outcome caught(Desk& desk, const Options& options, const std::function<Outcome()
 }
 
 void answer(Desk& desk, Outcome outcome) {
-    if (!desk.put(outcome.text)) {
+    if (outcome.text.size() > Desk::kTextMax)
         outcome = {false, ViolationKind::threw,
                    "the digest has " + size_text(outcome.text.size()) + "; the limit is " +
                        size_text(Desk::kTextMax)};
-        desk.put(outcome.text);
-    }
-    desk.recovered = outcome.recovered;
-    desk.unavailable = outcome.unavailable;
-    desk.kind = outcome.kind;
+    desk.length = packed(outcome).copy(desk.reply, sizeof desk.reply);
     desk.change(kRequest, kReply);
 }
 

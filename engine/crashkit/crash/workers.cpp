@@ -16,6 +16,7 @@
 
 #include "crashkit/crash/desk.hpp"
 #include "crashkit/crash/events.hpp"
+#include "crashkit/crash/fields.hpp"
 #include "crashkit/crash/worker.hpp"
 #include "crashkit/explain/text.hpp"
 
@@ -213,12 +214,7 @@ Outcome Workers::request(Phase phase, std::chrono::milliseconds time_max) {
     const bool in_time = wait_for_reply(time_max);
     const bool replied = in_time && desk_->state.load() == kReply;
     Outcome outcome = how_it_ended(in_time);
-    if (replied)
-        outcome = {desk_->recovered,
-                   desk_->kind,
-                   {desk_->text, desk_->length},
-                   desk_->written,
-                   desk_->unavailable};
+    if (replied) outcome = FieldReader{{desk_->reply, desk_->length}}.next<Outcome>();
     if (!goes_on_()) outcome = {.recovered = false, .text = "", .unavailable = true};
     if (outcome.recovered && desk_->change(kReply, kIdle)) return outcome;
     outcome.kind = kind_in(desk_->phase.load(), outcome.kind);

@@ -40,6 +40,10 @@ struct Outcome {
     bool unavailable = false;  // nothing is known of the image: the text says what is not to be had
 };
 
+void each_field(Outcome& value, auto& each) {
+    each(value.recovered, value.kind, value.text, value.written, value.unavailable);
+}
+
 // Two recoveries of what is one image came to these.
 Outcome differs(ViolationKind kind, const std::string& first, const std::string& second);
 

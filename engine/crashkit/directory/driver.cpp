@@ -63,15 +63,16 @@ constexpr uint32_t kJobsMax = 256;
                             const std::atomic<bool>& is_stopped) noexcept {
     auto told = std::chrono::steady_clock::now();
     bool is_orphan = false;
-    const GoesOn goes_on = [&](const std::function<std::string()>& progress) {
+    Context context{places, options};
+    context.goes_on = [&] {
         if (const auto now = std::chrono::steady_clock::now(); now - told >= kProgressEvery) {
             told = now;
             is_orphan = ::getppid() != parent;
-            if (!is_orphan) write_all(caller, progress() + "\n");
+            if (!is_orphan) write_all(caller, context.progress() + "\n");
         }
         return !is_stopped && !is_orphan;
     };
-    const auto result = caught<Report>([&] { return run_here(places, subject, options, goes_on); });
+    const auto result = caught<Report>([&] { return run_here(context, subject); });
     if (::getppid() == parent) write_all(caller, "\n" + packed(packed(result)));
     std::fflush(nullptr);
     ::_exit(0);

@@ -93,12 +93,7 @@ class FunctionSubject final : public directory::Subject {
             return {ViolationKind::out_of_memory,
                     "recovery exceeded its memory limit of " +
                         size_text(options_.recovery_memory_bytes_max)};
-        std::string wrong;
-        const History& history = history_of(printed);
-        if (const auto thrown =
-                thrown_by([&] { wrong = test_.check(std::string_view(said).substr(1), history); }))
-            return {ViolationKind::oracle_threw, "the oracle threw: " + *thrown};
-        return {ViolationKind::wrong, wrong.substr(0, kMessageBytesMax)};
+        return ask_oracle(test_.check, std::string_view(said).substr(1), history_of(printed));
     }
 
     directory::OutputLine meaning_of(std::string_view line) const override {
@@ -124,8 +119,6 @@ class FunctionSubject final : public directory::Subject {
     std::string replay_text(const std::string& token, size_t) const override { return token; }
 
   private:
-    static constexpr size_t kMessageBytesMax = size_t{64} << 10;
-
     const History& history_of(std::string_view printed) {
         if (printed == parsed_) return history_;
         parsed_ = printed;

@@ -173,10 +173,7 @@ Result<void> restore(const std::string& image_folder, std::string_view token,
 
 }  // namespace
 
-Report run_here(const Places& places, Subject& subject, const DirectoryOptions& options,
-                const GoesOn& goes_on) {
-    Context context{places, options};
-    context.goes_on = [&] { return goes_on(context.progress); };
+Report run_here(Context& context, Subject& subject) {
     Report report;
     try {
         report = test_workload(context, subject);
