@@ -122,11 +122,14 @@ void Foreign::note_mapping(int file, const void* at) {
     if (!is_named_so(file)) {
         mapped_elsewhere_[mapped_elsewhere_next_++ % mapped_elsewhere_.size()] = number;
     } else if (!held_.contains(number)) {
+        const int flags = ::fcntl(file, F_GETFL);
+        ::fcntl(file, F_SETFL, flags & ~O_DIRECT);  // A direct read would need an aligned buffer.
         try {
             held_[number] = explain::read_file({file, {}});
         } catch (const std::bad_alloc&) {
             held_[number].reset();
         }
+        ::fcntl(file, F_SETFL, flags);
         if (const auto mapping = mapping_of(at)) first_mappings_[number] = *mapping;
     }
     is_noting = false;

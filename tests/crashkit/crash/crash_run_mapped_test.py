@@ -3,6 +3,7 @@ import json
 import os
 import subprocess
 import sys
+import tempfile
 import unittest
 from pathlib import Path
 
@@ -40,6 +41,17 @@ class Mapped(CrashRun):
     def report(self, code, workload, check, *options, **how):
         done = self.run_python(code, workload, check, "--json", "-", *options, **how)
         return json.loads(done.stdout)
+
+
+class InitialContent(Mapped):
+    def test_it_is_durable_in_a_file_that_is_open_for_direct_io(self):
+        with tempfile.TemporaryDirectory(dir="/var/tmp") as on_a_disk:
+            self.file = os.path.join(on_a_disk, "file")
+            Path(self.file).write_bytes(b"a" * 8192)
+            workload = PROLOGUE.replace("os.O_RDWR", "os.O_RDWR | os.O_DIRECT") + ROUNDS + \
+                "import fcntl; assert fcntl.fcntl(fd, fcntl.F_GETFL) & os.O_DIRECT"
+            self.run_crash(OK, [sys.executable, "-c", workload, self.file],
+                           f"cmp --ignore-initial=4096 {self.file}")
 
 
 class Search(Mapped):
