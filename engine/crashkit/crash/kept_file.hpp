@@ -3,6 +3,7 @@
 // it and reuse its number, and the file is then opened again.
 #pragma once
 
+#include <vector>
 #include "os/file.hpp"
 
 namespace cinnabar::crash {
@@ -23,9 +24,12 @@ class KeptFile {
     // Returns -1 and sets errno if the file cannot be opened, or if another has taken its name.
     int get(int more_flags = 0) {
         if (is_ours(file_)) return file_;
+        // It must not get the number of a closed standard descriptor. Moving it afterwards would
+        // need a close, which releases the workload's record locks on the file.
+        std::vector<os::Descriptor> placeholders;
+        for (int number = 0; number <= STDERR_FILENO; ++number)
+            if (!status_of(number)) placeholders.emplace_back(::open("/", O_PATH | O_CLOEXEC));
         file_ = ::open(path_.c_str(), flags_ | more_flags | O_CLOEXEC, S_IRUSR | S_IWUSR);
-        if (file_ >= 0 && file_ <= STDERR_FILENO)  // What the workload prints must not land there.
-            file_ = ::fcntl(os::Descriptor(file_).get(), F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
         if (file_ >= 0 && !opened_) opened_ = status_of(file_);
         if (file_ < 0 || is_ours(file_)) return file_;
         ::close(file_);

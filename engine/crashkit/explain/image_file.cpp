@@ -18,19 +18,16 @@ namespace {
 // It sets errno if it returns false.
 bool write_pages(int file, Bytes bytes) {
     constexpr size_t kChunkBytes = 4096;
-    if (::ftruncate(file, std::ssize(bytes)) != 0) return false;
-    std::array<std::byte, kChunkBytes> present = {};
     for (size_t at = 0; at < bytes.size(); at += kChunkBytes) {
         const Bytes page = bytes.subspan(at, std::min(kChunkBytes, bytes.size() - at));
-        if (::pread(file, present.data(), page.size(), static_cast<off_t>(at)) ==
-                std::ssize(page) &&
-            std::memcmp(present.data(), page.data(), page.size()) == 0)
-            continue;
+        std::array<std::byte, kChunkBytes> present = {};  // Zeros follow the end of the file.
+        if (::pread(file, present.data(), page.size(), static_cast<off_t>(at)) < 0) return false;
+        if (std::memcmp(present.data(), page.data(), page.size()) == 0) continue;
         errno = ENOSPC;  // A short write sets none.
         if (::pwrite(file, page.data(), page.size(), static_cast<off_t>(at)) != std::ssize(page))
             return false;
     }
-    return true;
+    return ::ftruncate(file, std::ssize(bytes)) == 0;
 }
 
 }  // namespace

@@ -54,6 +54,39 @@ class InitialContent(Mapped):
                            f"cmp --ignore-initial=4096 {self.file}")
 
 
+class Daemons(Mapped):
+    def test_one_without_standard_descriptors_keeps_its_lock(self):
+        self.run_python(OK, """
+import fcntl
+fcntl.lockf(fd, fcntl.LOCK_EX)
+os.closerange(0, 3)
+view[0] = 1
+view.flush()
+assert "POSIX" in open(f"/proc/self/fdinfo/{fd}").read()
+""", "true")
+
+    def test_one_that_proc_conceals_is_awaited(self):
+        """Without CAP_SYS_PTRACE, hidepid conceals a process that is not dumpable."""
+        confined = ["unshare", "-mpf", "sh", "-c", "mount -t proc -o hidepid=2,gid=1 proc /proc && "
+                    'setpriv --clear-groups --bounding-set -sys_ptrace "$@"', "sh"]
+        if subprocess.run([*confined, "true"]).returncode != 0:
+            self.skipTest("it needs a mount namespace")
+        Path(self.file).write_bytes(bytes(8192))
+        daemon = """
+import ctypes, os, time
+ctypes.CDLL(None).prctl(4, 0)  # PR_SET_DUMPABLE
+if os.fork():
+    os._exit(0)
+time.sleep(0.3)
+"""
+        done = subprocess.run(
+            [*confined, PROGRAM, "crash", "run", "--file", self.file, "--image-dir", self.images,
+             "--recover-cmd", "true", "--images", "2", "--", sys.executable, "-c",
+             daemon + PROLOGUE + ROUNDS, self.file], capture_output=True, text=True, timeout=60)
+        self.assertEqual(done.returncode, OK, done.stderr)
+        self.assertIn("4 crash points", done.stdout)
+
+
 class Search(Mapped):
     def test_the_last_crash_point_comes_before_the_depth_of_the_first(self):
         report = self.report(VIOLATION, ROUNDS, "! grep -q 3", "--violations", "1", "--fixes", "0")

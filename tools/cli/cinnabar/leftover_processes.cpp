@@ -24,6 +24,11 @@ std::map<pid_t, std::string> running_children() {
     std::map<pid_t, std::string> children;
     if (siginfo_t any = {}; ::waitid(P_ALL, 0, &any, WEXITED | WNOHANG | WNOWAIT | __WALL) != 0)
         return children;
+    // This list also has the children that hidepid conceals, but some kernels lack it.
+    std::ifstream list("/proc/thread-self/children");
+    for (pid_t child = 0; list >> child;)
+        std::getline(std::ifstream("/proc/" + std::to_string(child) + "/comm"), children[child]);
+    if (!children.empty()) return children;
     for (const auto& entry : std::filesystem::directory_iterator("/proc")) {
         std::ostringstream text;
         text << std::ifstream(entry.path() / "stat").rdbuf();
