@@ -61,7 +61,7 @@ def rules(series, file_system):
     """The kernel does what the directory crash tester assumes. Rule P10 is that of one kernel."""
     lines = run_faults("rules", series, file_system, f"rules {file_system}", 250)
     found = dict(line.split()[1:] for line in lines if line.startswith("rule "))
-    expect(len(found) == 18, "a rule was not observed")
+    expect(len(found) == 19, "a rule was not observed")
     false = [name for name, holds in found.items() if holds != "1"]
     loses_blocks = (series, file_system) == ("6.12", "ext4")
     expect(false == ["store_saves_a_preallocated_page"] * loses_blocks, f"these are false: {false}")

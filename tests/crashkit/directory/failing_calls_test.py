@@ -60,6 +60,19 @@ class FailingCalls(DirectoryRun):
             self.assertIn("after the short write of 'log'",
                           self.put(VIOLATION, f"os.{call}; sync()", "write"))
 
+    def test_an_overwrite_is_cut_only_between_pages(self):
+        check = """f() { n=$(tr -cd n < "$1/log" | wc -c); echo "$n are new"
+            [ "$n" = 0 ] || [ "$n" = 200 ]; }; f"""
+        for call in "pwrite(log, b'n' * 200, %d)", "pwritev(log, [b'n' * 50] * 4, %d)":
+            for code, offset in (OK, 0), (VIOLATION, 4096 - 70):
+                (self.db / "log").write_bytes(b"o" * 8192)
+                self.write("w.py", "import os; log = os.open('db/log', os.O_RDWR); "
+                           f"os.{call % offset}; os.fsync(log)")
+                # With such sectors, the power failure itself tears nothing.
+                text = self.crash(code, [*PYTHON.split(), "w.py"], check, "--fail", "write",
+                                  "--sector-bytes", "8192")
+                self.assertIn("failing calls: 5 of 5" if code == OK else "70 are new", text)
+
     def test_an_ignored_error(self):
         for kind, workload in (("rename", "printf new > tmp; sync tmp; mv tmp file0 || :"),
                                ("write", "printf new > tmp || :; sync tmp; mv tmp file0")):

@@ -93,8 +93,10 @@ void observe_a_full_disk(Scene scene) {
     checked(::ftruncate(ballast, size - kStep), "ftruncate");
     ::sync();
     const std::string bytes(3 * kStep, 'x');
+    const off_t begin = ::lseek(scene.file, 100, SEEK_SET);
     ssize_t part = ::write(scene.file, bytes.data(), bytes.size());
     report_rule("full_disk_takes_a_part", part > 0 && part < std::ssize(bytes));
+    report_rule("that_part_ends_with_a_page", (begin + part) % off_t{kRulePage} == 0);
     while (part > 0) part = ::write(scene.file, bytes.data(), bytes.size());
     report_rule("full_disk_refuses_the_rest", errno == ENOSPC);
     for (const int file : {ballast, scene.file}) checked(::ftruncate(file, 0), "ftruncate");

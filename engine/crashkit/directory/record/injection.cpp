@@ -6,15 +6,17 @@
 #include <sys/uio.h>
 #include <sys/user.h>
 
+#include <climits>
 #include <cstddef>
 
 #include "crashkit/directory/failures.hpp"
+#include "crashkit/directory/model/attributes.hpp"
 
 namespace cinnabar::crash::directory {
 
 namespace {
 
-constexpr uint64_t kDirectAlignment = 4096;
+constexpr uint64_t kCachePageBytes = 4096;
 
 // A thread may be killed at any moment. Its end is then reported next.
 template <class T>
@@ -40,6 +42,19 @@ void set_third_argument(pid_t thread, uint64_t value) {
         registers.regs[2] = value;
 #endif
     });
+}
+
+// Linux stops a write only between pages. A small append, or a write into zeros, is halved anyway,
+// because it may cross a page in another run. Zero means that the write cannot be made shorter.
+uint64_t shortened_length(const FileCall& call, uint64_t length) {
+    const uint64_t first = kCachePageBytes - call.offset % kCachePageBytes;
+    if (first < length) return first + (length - first) / 2 / kCachePageBytes * kCachePageBytes;
+    const std::string zeros(length, '\0');
+    std::string old = zeros;
+    if ((call.flags & O_DIRECT) != 0 || ::pread(open_to_read(call.handle).get(), old.data(), length,
+                                                static_cast<off_t>(call.offset)) < 0)
+        return 0;
+    return old == zeros ? length / 2 : 0;
 }
 
 }  // namespace
@@ -74,20 +89,22 @@ std::function<void()> shorten_write(const FileCall& call, std::span<const uint64
     const pid_t thread = call.thread;
     const bool is_vector = call.is("writev") || call.is("pwritev") || call.is("pwritev2");
     if (!is_vector && !call.is("write") && !call.is("pwrite64")) return {};
-    const uint64_t unit = (call.flags & O_DIRECT) != 0 ? kDirectAlignment : 1;
     const uint64_t count = arguments[2];
-    if (!is_vector || count > 1) {
-        const uint64_t half = is_vector ? count / 2 : count / 2 / unit * unit;
-        if (half == 0) return {};
-        set_third_argument(thread, half);
-        return [thread, count] { set_third_argument(thread, count); };
-    }
-    const uint64_t address = arguments[1] + offsetof(iovec, iov_len);
-    uint64_t length = 0;
-    if (count == 0 || !read_memory(thread, address, &length, sizeof length) || length / 2 < unit)
+    std::vector<iovec> parts(is_vector ? std::min<uint64_t>(count, IOV_MAX) : 1, {nullptr, count});
+    if (is_vector && !read_memory(thread, arguments[1], parts.data(), parts.size() * sizeof(iovec)))
         return {};
-    ::ptrace(PTRACE_POKEDATA, thread, address, length / 2 / unit * unit);
-    return [thread, address, length] { ::ptrace(PTRACE_POKEDATA, thread, address, length); };
+    uint64_t length = 0, last = 0;
+    for (const iovec& part : parts) length += part.iov_len;
+    length = shortened_length(call, length);
+    if (length == 0) return {};
+    while (length > parts[last].iov_len) length -= parts[last++].iov_len;
+    const uint64_t address = arguments[1] + last * sizeof(iovec) + offsetof(iovec, iov_len);
+    const auto pass = [=](uint64_t vectors, uint64_t last_length) {
+        set_third_argument(thread, is_vector ? vectors : last_length);
+        if (is_vector) ::ptrace(PTRACE_POKEDATA, thread, address, last_length);
+    };
+    pass(last + 1, length);
+    return [=, whole = parts[last].iov_len] { pass(count, whole); };
 }
 
 }  // namespace cinnabar::crash::directory
