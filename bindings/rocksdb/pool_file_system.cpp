@@ -114,6 +114,8 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
             if (auto current = marked_current(to)) {
                 current->original = CurrentFile::read(from).original;
                 replace_file(from, from, current->text(std::filesystem::absolute(settings_.path)));
+            } else if (to.ends_with("/CURRENT")) {
+                sync_folder(folder_of(to));  // RocksDB has not synced the new manifest's name.
             }
             const auto wal = Placeholder::read(from);
             if (!wal || is_same(from, to) ||
