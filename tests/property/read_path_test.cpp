@@ -1,6 +1,7 @@
 // All consumers of the read path agree on the records of a crashed or corrupted pool: recovery,
 // readers, check, copy, salvage, restore and the repair from a mirror.
 #include <cstdio>
+#include <set>
 
 #include "cinnabar/mirror.hpp"
 #include "full_suite.hpp"
@@ -30,7 +31,9 @@ class ReadPath : public LogTest {
         } else if (choice < 16) {
             const auto first = payload(), second = payload();
             const Bytes records[] = {first, second};
-            must(stream.append_batch(records, {.durability = durability, .atomic = draw(2) == 0}));
+            const bool atomic = draw(2) == 0;
+            if (atomic) atomic_batches_.insert(first);
+            must(stream.append_batch(records, {.durability = durability, .atomic = atomic}));
         } else if (const auto all = read_all(stream); all.size() > 4) {
             const Lsn lsn = all[draw(all.size())].lsn;
             if (choice == 16) must(stream.carry_forward({&lsn, 1}));
@@ -106,9 +109,14 @@ class ReadPath : public LogTest {
             EXPECT_TRUE(records_in(folder_ / name, options()) == expected) << name;
         if (!expected.empty()) {
             const Lsn until = expected[draw(expected.size())].lsn;
-            must(restore_pool(path_, folder_ / "archive", folder_ / "part",
-                              {.until = until, .runner = runner_}));
-            const Records part = records_in(folder_ / "part");
+            auto restored = restore_pool(path_, folder_ / "archive", folder_ / "part",
+                                         {.until = until, .runner = runner_});
+            // Without an atomic batch at the low-water mark, the log would end below that mark.
+            const bool is_refused = until == expected[0].lsn &&
+                                    atomic_batches_.contains(expected[0].payload) && !restored &&
+                                    restored.error().code == Errc::below_low_water;
+            if (!is_refused) must(std::move(restored));
+            const Records part = is_refused ? Records() : records_in(folder_ / "part");
             // A batch of two is left out if the LSN is that of its first record.
             const auto wanted =
                 std::ranges::count_if(expected, [&](const Kept& one) { return one.lsn <= until; });
@@ -149,6 +157,7 @@ class ReadPath : public LogTest {
     void play(uint64_t seed) {
         SCOPED_TRACE("seed " + std::to_string(seed));
         random_.seed(seed);
+        atomic_batches_.clear();
         for (const auto& entry : fs::directory_iterator(folder_)) fs::remove_all(entry);
         runner_ = draw(2) == 0 ? BulkRunner() : log::runner_on(log::parallel_for);
         const bool is_mirrored = draw(4) == 0, is_corruption = draw(2) == 0;
@@ -181,6 +190,7 @@ class ReadPath : public LogTest {
 
     std::mt19937_64 random_;
     BulkRunner runner_;
+    std::set<std::vector<std::byte>> atomic_batches_;  // by their first records
     uint64_t durable_ = 0;
     int corrupt_ = 0;
     int shortened_ = 0;
@@ -190,12 +200,20 @@ INSTANTIATE_TEST_SUITE_P(Property, ReadPath,
                          medium_name);
 
 TEST_P(ReadPath, AllConsumersAgreeOnACrashedOrCorruptedPool) {
-    const uint64_t first = is_full_suite() ? std::random_device()() : 1;
+    const char* const given = std::getenv("CINNABAR_SEED");
+    const uint64_t first = given != nullptr  ? std::stoull(given)
+                           : is_full_suite() ? std::random_device()()
+                                             : 1;
     const uint64_t count = is_full_suite() ? 600 : 40;
     std::printf("%ju seeds from %ju\n", uintmax_t{count}, uintmax_t{first});
-    for (uint64_t seed = first; seed < first + count && !HasFailure(); ++seed) play(seed);
+    for (uint64_t seed = first; seed < first + count && !HasFailure(); ++seed)
+        ASSERT_NO_THROW(play(seed)) << "CINNABAR_SEED=" << seed;
     EXPECT_GT(corrupt_, 0);
     EXPECT_GT(shortened_, 0);
+}
+
+TEST_P(ReadPath, ARestoreEndsInAnAtomicBatchAtTheLowWaterMark) {
+    play(884014638);
 }
 
 }  // namespace

@@ -96,8 +96,8 @@ struct RestoreOptions {
 // low-water marks, and no archive. The backup and the archive are only read. Errors: those of
 // copy_pool; corrupt (a segment that is needed is missing or corrupt); invalid_argument (the
 // archive of another pool, or of another history of this one; `stream` is needed); not_found (the
-// archive; `stream`); never_appended
-// (`until` is beyond what was archived); below_low_water (it is below a mark of the backup); locked
+// archive; `stream`); never_appended (`until` is beyond what was archived); below_low_water (it is
+// below a mark of the backup, or it leaves out an atomic batch in which such a mark lies); locked
 // (the backup is open for writing).
 Result<CopyReport> restore_pool(const std::filesystem::path& backup,
                                 const std::filesystem::path& archive,
