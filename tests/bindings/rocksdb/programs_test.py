@@ -52,7 +52,12 @@ class PluginTest(ProgramTest):
         seconds = "120" if code else "25" if IS_FULL_SUITE else "1"
         os.mkdir("images")
         check = shlex.join([*PLUGIN, CLIENT, "check-stock"])
+        # The check may create a database without the plugin, and RocksDB then omits this sync.
+        with open("accepted", "w") as accepted:
+            accepted.write("*/MANIFEST-N: No such file or directory | "
+                           "lost: creation of 'db/MANIFEST-N' | during recovery\n")
         return self.call(PROGRAM, "crash", "run", "--dir", "data", "--recover-cmd", check,
+                         "--accept", "accepted",
                          "--image-dir", "images", "--memory", "100G", "--seconds", seconds,
                          "--violations", "1", "--fixes", "0", "--", *workload, code=code)
 
