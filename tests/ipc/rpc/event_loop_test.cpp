@@ -214,6 +214,8 @@ TEST_P(EventLoops, ACallThatWaitsForRoomIsNotSentOnceItIsCancelledOrTimedOut) {
     EXPECT_EQ(code_of(replies_.at(kWindow + 1)), Errc::timed_out);
     must(change.commit());
     EXPECT_EQ(change.end().cost.messages(), 0U);
+    // Handlers run concurrently, so the last call could overtake one that is not in the mailbox.
+    ASSERT_TRUE(soon([&] { return mailbox_.received == kWindow; }));
     for (size_t count = 0; count < kWindow; ++count) must(mailbox_.take().respond(""));
     EXPECT_EQ(mailbox_.take().payload(), "last");
     EXPECT_EQ(mailbox_.received, kWindow + 1);
