@@ -309,12 +309,15 @@ Result<void> Log::skip_lives(ServiceId service, uint32_t last) {
 std::vector<ServiceInfo> Log::services() const {
     std::vector<ServiceInfo> services;
     if (!core_->usable()) return services;
-    for (const pool::ServiceInfo& info : core_->services()) {
+    const bool is_writable = core_->writable().has_value();  // It reads the file.
+    const auto rows = core_->services();
+    const auto stream_rows = core_->streams();
+    for (const pool::ServiceInfo& info : rows) {
         ServiceInfo service{info.service, info.name, "", core_->engine().mark(info.service),
                             info.restored};
-        service.is_copied = LogCore::last_life_in_original(*this, info.service) != 0;
+        service.is_copied = is_writable && core_->pool().last_life_in_original(info.service) != 0;
         service.owns_pool = info.owns_pool;
-        for (const pool::StreamInfo& stream : core_->streams())
+        for (const pool::StreamInfo& stream : stream_rows)
             if (stream.stream == info.stream) service.stream = stream.name;
         services.push_back(std::move(service));
     }

@@ -1,10 +1,17 @@
 #include "pool/file/file_watch.hpp"
 
+#include <cstring>
+
 namespace cinnabar::pool {
 
 namespace {
 
 constexpr std::byte kCanaryMark{'!'};  // No pool begins with it.
+
+// libstdc++ compares arrays of std::byte one byte at a time.
+bool is_same_run(const RunIdentity& one, const RunIdentity& other) {
+    return std::memcmp(one.data(), other.data(), one.size()) == 0;
+}
 
 }  // namespace
 
@@ -27,7 +34,7 @@ Result<void> FileWatch::check_content() const {
     const auto run = run_identity_of(file_);
     // The canary is read last: after the end of the file, that would raise SIGBUS.
     const bool is_intact =
-        bytes >= bytes_min && bytes <= bytes_max_ && (!run || !run_ || run == run_) &&
+        bytes >= bytes_min && bytes <= bytes_max_ && (!run || !run_ || is_same_run(*run, *run_)) &&
         (!canary_ || *static_cast<volatile std::byte*>(canary_->base()) == kCanaryMark);
     if (is_intact) return {};
     return fail(Errc::replaced,
