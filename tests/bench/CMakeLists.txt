@@ -6,6 +6,7 @@ if(TARGET cinnabar_bench_force)
                 histogram_test.cpp plan_test.cpp progress_test.cpp
                 records_test.cpp recovery_test.cpp results_file_test.cpp rivals_test.cpp
                 run_test.cpp statistics_test.cpp summary_test.cpp throughput_test.cpp
+                ../medium/instruction.cpp ../medium/single_step.cpp
         LIBRARIES cinnabar_bench_force log UNOPTIMISED)
 endif()
 

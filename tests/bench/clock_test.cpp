@@ -3,55 +3,51 @@
 
 #include <gtest/gtest.h>
 
-#include <algorithm>
-#include <array>
+#include <cstring>
+#include <functional>
+#include <string>
+#include <utility>
 #include <vector>
+
+#include "../medium/single_step.hpp"
 
 namespace cinnabar::bench {
 namespace {
 
 #if defined(__x86_64__)
 
-constexpr size_t kTimes = 2001;
-
-double median(std::array<double, kTimes>& values) {
-    std::nth_element(values.begin(), values.begin() + kTimes / 2, values.end());
-    return values[kTimes / 2];
-}
-
-// A force as the floor does it: lines stored past the caches, and a fence.
-void force(std::vector<long long>& area, size_t& at) {
-    constexpr size_t kStores = 1024 / sizeof(long long);
-    if (at + kStores > area.size()) at = 0;
-    for (size_t i = 0; i < kStores; ++i) _mm_stream_si64(&area[at + i], 1);
-    at += kStores;
-    _mm_sfence();
-}
-
-// What a force left under way would be waited for by whatever comes behind it.
-TEST(Clock, ATimedForceLeavesNothingUnderWay) {
-    const Clock clock = Clock::calibrated();
-    std::vector<long long> area(1u << 17);
-    size_t at = 0;
-    const auto wait_ns = [&] {
-        const uint64_t from = clock.begin();
-        _mm_mfence();
-        return clock.ns_of(clock.end() - from);
-    };
-    double idle = 1e9, behind = 1e9;  // the least of some medians: other work only adds
-    for (int i = 0; i < 10; ++i) {
-        std::array<double, kTimes> times;
-        for (double& ns : times) ns = wait_ns();
-        idle = std::min(idle, median(times));
-        for (double& ns : times) {
-            const uint64_t from = clock.begin();
-            force(area, at);
-            (void)(clock.end() - from);
-            ns = wait_ns();
+// Returns the fences and the readings of the time stamp counter that `work` executes, in order.
+std::vector<std::string> fences_and_readings(const std::function<void()>& work) {
+    constexpr std::pair<const char*, const char*> kOpcodes[] = {{"lfence", "\x0f\xae\xe8"},
+                                                                {"mfence", "\x0f\xae\xf0"},
+                                                                {"sfence", "\x0f\xae\xf8"},
+                                                                {"rdtsc", "\x0f\x31"},
+                                                                {"rdtscp", "\x0f\x01\xf9"}};
+    std::vector<std::string> names;
+    for (const char* instruction : medium::instructions_of(work)) {
+        for (const auto& [name, opcode] : kOpcodes) {
+            if (std::strncmp(instruction, opcode, std::strlen(opcode)) == 0)
+                names.emplace_back(name);
         }
-        behind = std::min(behind, median(times));
     }
-    EXPECT_LE(behind, idle + 3 * clock.step_ns() + 5);
+    return names;
+}
+
+// A force ends with an sfence, whose stores rdtscp does not wait for. The force is charged for them
+// only if an mfence precedes the second reading.
+TEST(Clock, ATimedForceLeavesNothingUnderWay) {
+    if (!medium::can_single_step()) GTEST_SKIP() << "the processor's trap flag does nothing here";
+    const Clock clock = Clock::calibrated();
+    if (!clock.counts_cycles()) GTEST_SKIP() << "this processor's counter is not invariant";
+    uint64_t ticks = 0;
+    const auto timed_force = [&] {
+        const uint64_t from = clock.begin();
+        _mm_sfence();
+        ticks = clock.end() - from;
+    };
+    const std::vector<std::string> expected = {"rdtsc",  "lfence", "sfence",
+                                               "mfence", "rdtscp", "lfence"};
+    EXPECT_EQ(fences_and_readings(timed_force), expected);
 }
 
 #endif

@@ -30,13 +30,11 @@ class Recorder {
     }
 
     void step(const gregset_t& registers) {
-        ++steps_;
         note_change();
         last_ = about_to_execute(registers);
         if (last_) note(*last_);
     }
 
-    uint64_t steps() const { return steps_; }
     std::vector<Executed> executed() { return std::move(executed_); }
 
   private:
@@ -66,20 +64,21 @@ class Recorder {
     std::vector<std::byte> before_;
     std::vector<Executed> executed_;
     std::optional<Executed> last_;
-    uint64_t steps_ = 0;
 };
 
-Recorder* recorder_of_run = nullptr;
+using Observer = std::function<void(const gregset_t&)>;
+
+const Observer* observer_of_run = nullptr;
 
 void on_step(int, siginfo_t*, void* context) {
-    recorder_of_run->step(static_cast<ucontext_t*>(context)->uc_mcontext.gregs);
+    (*observer_of_run)(static_cast<ucontext_t*>(context)->uc_mcontext.gregs);
 }
 
 // With the handler while it lives.
 class Handling {
   public:
-    explicit Handling(Recorder& recorder) {
-        recorder_of_run = &recorder;
+    explicit Handling(const Observer& observer) {
+        observer_of_run = &observer;
         struct sigaction action = {};
         action.sa_sigaction = on_step;
         action.sa_flags = SA_SIGINFO;
@@ -93,8 +92,8 @@ class Handling {
     struct sigaction old_ = {};
 };
 
-void run(Recorder& recorder, const std::function<void()>& work) {
-    const Handling handling(recorder);
+void run(const Observer& observer, const std::function<void()>& work) {
+    const Handling handling(observer);
     __builtin_ia32_writeeflags_u64(__builtin_ia32_readeflags_u64() | kTrapFlag);
     work();
     __builtin_ia32_writeeflags_u64(__builtin_ia32_readeflags_u64() & ~kTrapFlag);
@@ -112,15 +111,24 @@ std::ostream& operator<<(std::ostream& out, const Executed& executed) {
 }
 
 bool can_single_step() {
-    Recorder recorder({});
-    run(recorder, [] {});
-    return recorder.steps() != 0;
+    return !instructions_of([] {}).empty();
+}
+
+std::vector<const char*> instructions_of(const std::function<void()>& work) {
+    std::vector<const char*> instructions;
+    instructions.reserve(kExecutedMax);
+    const auto note = [&](const gregset_t& registers) {
+        if (instructions.size() == kExecutedMax) std::abort();
+        instructions.push_back(reinterpret_cast<const char*>(registers[REG_RIP]));
+    };
+    run(note, work);
+    return instructions;
 }
 
 std::vector<Executed> single_step(std::span<const std::byte> watched,
                                   const std::function<void()>& work) {
     Recorder recorder(watched);
-    run(recorder, work);
+    run([&](const gregset_t& registers) { recorder.step(registers); }, work);
     return recorder.executed();
 }
 

@@ -36,6 +36,10 @@ std::ostream& operator<<(std::ostream& out, const Executed& executed);
 // Does this process get the signal of the trap flag? Some emulators do not send it.
 bool can_single_step();
 
+// Runs `work` and returns the address of each instruction that it executed, in order. It exists on
+// x86-64 only.
+std::vector<const char*> instructions_of(const std::function<void()>& work);
+
 // Runs `work`, and gives back what it executed of the above, in order. Cached stores are those that
 // change `watched`: one that stores what is there already is not seen. Non-temporal ones, flushes
 // and fences are all seen, whatever they reach, but for movnti's relatives in MMX and AMD's SSE4a,
