@@ -12,15 +12,12 @@
 #include "base/small_vector.hpp"
 #include "cinnabar/node.hpp"
 #include "commit/protocol.hpp"
+#include "node/transport_types.hpp"
 
 namespace cinnabar::node {
 
 struct Actions {
-    struct Send {
-        NodeId to;
-        commit::Message message;
-        uint64_t key = 0;
-    };
+    using Send = OutgoingMessage;
     struct Reply {
         commit::CallTag call;
         commit::ReplyTag tag;

@@ -16,12 +16,12 @@
 #include "cinnabar/result.hpp"
 #include "cinnabar/status.hpp"
 #include "node/reporter.hpp"
+#include "node/transport_types.hpp"
 #include "seam/executor.hpp"
 
 namespace cinnabar::node {
 
-// Why a session, a call or a message was refused. The names are labels of a metric.
-enum class Refused : uint8_t { identity, stranger, malformed, limit, draining };
+// The names of Refused, which are labels of a metric.
 inline constexpr std::string_view kRefusedNames[] = {"identity", "stranger", "malformed", "limit",
                                                      "draining"};
 

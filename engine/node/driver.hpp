@@ -14,11 +14,9 @@
 
 #include "node/local_path.hpp"
 #include "node/stepper.hpp"
+#include "node/transport_types.hpp"
 
 namespace cinnabar::node {
-
-// Where participants are called. A thread that must not block chooses `elsewhere`.
-enum class Services : uint8_t { in_this_thread, elsewhere };
 
 class Driver {
   public:

@@ -11,6 +11,7 @@
 #include "cinnabar/tid.hpp"
 #include "commit/protocol.hpp"
 #include "format/node_names.hpp"
+#include "node/transport_types.hpp"
 
 namespace cinnabar::node {
 
@@ -60,9 +61,6 @@ std::optional<commit::Record> decode(uint16_t kind, Bytes bytes);
 // Of a voter's note of the outcome, which owes nobody anything; or of an operator's decision. A
 // withdrawal takes less.
 inline constexpr uint64_t kOutcomeBytes = kTidBytes + 21;
-
-// Of a name, an address or a reason in the manager's records.
-inline constexpr size_t kNameBytesMax = 1024;
 
 // A breadcrumb that outlives the process.
 struct Lasting {

@@ -11,17 +11,9 @@
 #include "node/peer_table.hpp"
 #include "node/restore_check.hpp"
 #include "node/tid_allocator.hpp"
+#include "node/transport_types.hpp"
 
 namespace cinnabar::node {
-
-// What a transport carries with a call to another node.
-struct Call {
-    commit::CallTag tag;
-    std::chrono::milliseconds time_left{0};  // Until the transaction's deadline.
-    uint64_t key = 0;
-    uint64_t began_us = 0;       // See Branch::began_us.
-    bool is_owned_here = false;  // This is for the caller, and is not carried.
-};
 
 class Remote {
   public:

@@ -20,6 +20,7 @@
 #include "cinnabar/tid.hpp"
 #include "node/node_log.hpp"
 #include "node/reporter.hpp"
+#include "node/transport_types.hpp"
 
 namespace cinnabar::node {
 
@@ -27,17 +28,8 @@ class RestoreCheck {
   public:
     static constexpr size_t kTidsMax = 1024;
 
-    // What the witness knows.
-    struct Evidence {
-        std::vector<Tid> commits = {};  // The newest of the shared ones, in the order of its log.
-        bool is_complete = false;       // There has never been another.
-    };
-    struct Finding {
-        std::vector<Tid> missing = {};
-        bool may_lack_others = false;  // Neither log names them any more.
-        // The copy has released its records, so it may in fact contain some of the missing ones.
-        bool is_uncertain = false;
-    };
+    using Evidence = RestoreEvidence;
+    using Finding = RestoreFinding;
 
     RestoreCheck(const NodeLife& self, bool has_register, NodeLog& log, Reporter& reporter);
 

@@ -21,6 +21,8 @@ WITH_GRPC = re.compile(r"grpc(pp)?/|ipc/grpc/|(ipc/include/)?cinnabar/grpc\.hpp|
 PURE = ("commit/", "ipc/core/")
 IMPURE = re.compile(r"(thread|mutex|shared_mutex|condition_variable|atomic|unistd\.h)$"
                     r"|sys/|os/|seam/|ipc/(link|session|tls)/")
+# The session core sees only this header of the node, so that other edits do not rebuild it.
+TRANSPORT_TYPES = "node/transport_types.hpp"
 INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]', re.MULTILINE)
 HIDDEN = re.compile(r"\w*(libpmem|pmemobj|pmem_|pmem::|grpc)\w*", re.IGNORECASE)
 COMMENT_OR_STRING = re.compile(r'//[^\n]*|/\*.*?\*/|"(?:\\.|[^"\\\n])*"', re.DOTALL)
@@ -57,6 +59,9 @@ def check_room(engine, room, below, external):
                 problem = f"only ipc/grpc may include {name}"
             if IMPURE.match(name) and str(path.relative_to(engine)).startswith(PURE):
                 problem = f"a state machine may not include {name}"
+            if (name.startswith("node/") and name != TRANSPORT_TYPES
+                    and str(path.relative_to(engine)).startswith(("ipc/core/", TRANSPORT_TYPES))):
+                problem = f"{name} is private to the node; use {TRANSPORT_TYPES}"
             for pattern, target in LIBRARY_OF:
                 if pattern.match(name) and target not in external:
                     problem = f"<{name}> needs {target}, which the table does not give to {room}"

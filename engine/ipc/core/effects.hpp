@@ -8,8 +8,7 @@
 #include <vector>
 
 #include "ipc/core/handshake.hpp"
-#include "node/actions.hpp"
-#include "node/admission.hpp"
+#include "node/transport_types.hpp"
 
 namespace cinnabar::ipc {
 
@@ -17,7 +16,7 @@ namespace cinnabar::ipc {
 using SessionId = uint64_t;
 inline constexpr SessionId kNoSession = 0;
 
-using Letter = node::Actions::Send;
+using Letter = node::OutgoingMessage;
 
 // A tunnel's stretch between two neighbours.
 struct Leg {

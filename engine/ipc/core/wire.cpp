@@ -6,7 +6,6 @@
 
 #include "base/check.hpp"
 #include "ipc/core/route.hpp"
-#include "node/records.hpp"
 
 namespace cinnabar::ipc {
 
@@ -347,25 +346,25 @@ std::optional<NodeLife> decode(const v1::Life& stated) {
     return is_valid(life) ? std::optional(life) : std::nullopt;
 }
 
-void encode(const node::RestoreCheck::Evidence& evidence, v1::Evidence& out) {
+void encode(const node::RestoreEvidence& evidence, v1::Evidence& out) {
     for (const Tid& tid : evidence.commits) write(*out.add_commits(), tid);
     out.set_is_complete(evidence.is_complete);
 }
 
-void encode(const node::RestoreCheck::Finding& finding, v1::Finding& out) {
+void encode(const node::RestoreFinding& finding, v1::Finding& out) {
     for (const Tid& tid : finding.missing) write(*out.add_missing(), tid);
     out.set_may_lack_others(finding.may_lack_others);
     out.set_is_uncertain(finding.is_uncertain);
 }
 
-std::optional<node::RestoreCheck::Evidence> decode(const v1::Evidence& stated) {
-    node::RestoreCheck::Evidence evidence{{}, stated.is_complete()};
+std::optional<node::RestoreEvidence> decode(const v1::Evidence& stated) {
+    node::RestoreEvidence evidence{{}, stated.is_complete()};
     return read_tids(stated.commits(), evidence.commits) ? std::optional(std::move(evidence))
                                                          : std::nullopt;
 }
 
-std::optional<node::RestoreCheck::Finding> decode(const v1::Finding& stated) {
-    node::RestoreCheck::Finding finding{{}, stated.may_lack_others(), stated.is_uncertain()};
+std::optional<node::RestoreFinding> decode(const v1::Finding& stated) {
+    node::RestoreFinding finding{{}, stated.may_lack_others(), stated.is_uncertain()};
     return read_tids(stated.missing(), finding.missing) ? std::optional(std::move(finding))
                                                         : std::nullopt;
 }

@@ -15,7 +15,7 @@
 #include "commit/protocol.hpp"
 #include "ipc/core/proto_bytes.hpp"
 #include "ipc/peer.pb.h"
-#include "node/remote.hpp"
+#include "node/transport_types.hpp"
 
 namespace cinnabar::ipc {
 
@@ -58,11 +58,11 @@ struct TaggedReply {
 void encode(const commit::Message& message, uint64_t proof, ProtoWriter& out);
 std::optional<commit::Message> decode_message(std::string_view bytes, uint64_t& proof);
 
-void encode(const node::RestoreCheck::Evidence& evidence, v1::Evidence& out);
-void encode(const node::RestoreCheck::Finding& finding, v1::Finding& out);
+void encode(const node::RestoreEvidence& evidence, v1::Evidence& out);
+void encode(const node::RestoreFinding& finding, v1::Finding& out);
 // These return nothing if the message is malformed.
-std::optional<node::RestoreCheck::Evidence> decode(const v1::Evidence& stated);
-std::optional<node::RestoreCheck::Finding> decode(const v1::Finding& stated);
+std::optional<node::RestoreEvidence> decode(const v1::Evidence& stated);
+std::optional<node::RestoreFinding> decode(const v1::Finding& stated);
 
 void encode(const Tid& tid, const TurnMessage& message, ProtoWriter& out);
 std::optional<std::pair<Tid, TurnMessage>> decode_turns(std::string_view bytes);
