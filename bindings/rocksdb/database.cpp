@@ -156,7 +156,8 @@ Database::Database(const PoolOptions& options, const Path& folder, bool invents_
 // A crash between a deletion and its release brings back an obsolete file, which RocksDB ignores.
 void Database::restore_placeholders(bool invents_names) {
     const std::optional<Path> folder = wal_folder_of(owner_, pool_path_, folder_);
-    if (!folder) return;
+    // An older copy of the pool has files that were flushed since, and a repair would replay them.
+    if (!folder || pool_->is_older_than(*folder, owner_.pool_id)) return;
     uint64_t number = invents_names && !has_wal_file(*folder) ? unused_file_number(folder_) : 0;
     for (const auto& [name, wal] : pool_->written_files(owner_.pool_id)) {
         if (name.empty() && number == 0) continue;

@@ -193,6 +193,15 @@ bool WalPool::has_writes_of(const Path& folder) {
     return false;
 }
 
+bool WalPool::is_older_than(const Path& folder, uint64_t pool_id) {
+    std::lock_guard lock(mutex_);
+    return std::ranges::any_of(Placeholder::all_in(folder), [&](const auto& file) {
+        const Placeholder& wal = file.second;
+        return wal.pool_id == pool_id && !files_.contains(wal.id) &&
+               wal.durable > wals_.published();
+    });
+}
+
 uint64_t WalPool::size_of(const Placeholder& wal) {
     std::lock_guard lock(mutex_);
     if (access_ == Access::read) scan();

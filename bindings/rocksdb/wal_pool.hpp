@@ -56,6 +56,8 @@ class WalPool {
     // Whether the pool has bytes of any file, or of one with a placeholder in the folder.
     bool has_writes();
     bool has_writes_of(const Path& folder);
+    // Whether a placeholder in the folder shows that this is an earlier copy of its pool.
+    bool is_older_than(const Path& folder, uint64_t pool_id);
     // The files that have bytes, oldest first. A name may be empty.
     std::vector<std::pair<std::string, Placeholder>> written_files(uint64_t pool_id);
     bool has_file_after(const Placeholder& wal);
