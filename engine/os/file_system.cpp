@@ -7,8 +7,10 @@
 
 #include <cstdint>
 #include <cstdio>
+#include <cstdlib>
 #include <fstream>
 #include <sstream>
+#include <string_view>
 
 namespace cinnabar::os {
 
@@ -67,6 +69,12 @@ std::string process_sentence(long process) {
 }
 
 }  // namespace
+
+bool FileSystem::is_in_memory() const {
+    if (name != "tmpfs" && name != "ramfs") return false;
+    const char* const as_disk = ::secure_getenv("CINNABAR_TEST_AS_DISK");
+    return as_disk == nullptr || std::string_view(as_disk) != "1";
+}
 
 FileSystem file_system_of(int descriptor) {
     if (struct stat file = {}; ::fstat(descriptor, &file) == 0 && S_ISCHR(file.st_mode))

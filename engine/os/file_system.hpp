@@ -20,8 +20,10 @@ struct FileSystem {
     bool pseudo = false;           // made of the kernel's own data, no place for files
     Flock flock = Flock::separate;
 
-    // It has no device, so a sync has nothing to write and cannot fail.
-    bool is_in_memory() const { return name == "tmpfs" || name == "ramfs"; }
+    // It has no device, so a sync has nothing to write and cannot fail. With
+    // CINNABAR_TEST_AS_DISK=1 in the environment this is always false, so that a test runs the code
+    // for disks on any file system.
+    bool is_in_memory() const;
 };
 FileSystem file_system_of(int descriptor);
 

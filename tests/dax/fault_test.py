@@ -12,7 +12,7 @@ from machine import Missing, expect
 WORKLOADS = {"log": "growth own_growth recycling in_flight tables".split(),
              "copies": "mirror archive backup".split(),
              "node": "state memory memory_in_place files locks".split()}
-ROUNDS = int(os.environ.get("CINNABAR_ROUNDS", 8))
+ROUNDS = int(os.environ.get("CINNABAR_ROUNDS", 16))
 CONTROL_ROUNDS = 200  # A control stops at its first loss.
 
 

@@ -10,6 +10,8 @@ import sys
 import tempfile
 import unittest
 
+from disk_path import require_disk_path, take_disk_path
+
 COMMANDS = 7
 
 
@@ -30,6 +32,7 @@ def workload(folder):
     for command in range(1, COMMANDS + 1):
         assert ask(f"apply {command}")[2] == "0"
         print(command, flush=True)
+    require_disk_path(process)
     process.communicate()
 
 
@@ -44,6 +47,7 @@ def recover(folder):
 class PowerFailures(unittest.TestCase):
     def test_appends_and_snapshots(self):
         with tempfile.TemporaryDirectory(prefix="cinnabar-libraft.") as root:
+            take_disk_path(self, root)
             data, images = f"{root}/data", f"{root}/images"
             os.mkdir(data)
             os.mkdir(images)

@@ -163,6 +163,7 @@ TEST_P(Batch, IsNotInterleavedWithOtherThreads) {
     Log log = open();
     Stream stream = must(log.add_stream("s", Writers::many, Reserve::yes));
     std::vector<Records> batches;
+    batches.reserve(24);
     for (uint64_t i = 0; i < 24; ++i)
         batches.emplace_back(std::vector<size_t>(i % 3 == 0 ? 40 : 3, 30'000), i * 100);
     std::atomic<bool> done = false;

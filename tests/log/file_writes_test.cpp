@@ -44,12 +44,9 @@ class FileWrites : public LogTest {
         return usage.ru_minflt + usage.ru_majflt;
     }
 
-    static bool is_in_memory(const Log& log) { return log.medium().file_system == "tmpfs"; }
-
     void expect_failed_write(const std::filesystem::path& file, size_t bytes,
                              Durability durability) {
         Log log = open();
-        if (is_in_memory(log)) GTEST_SKIP() << "/tmp is not on a disk";
         Stream stream = must(log.add_stream("s" + std::to_string(++streams_), Writers::one));
         const Lsn kept = must(stream.append(pattern(1, 5000)));
         full_file = os::status_of(file)->st_ino;
@@ -67,7 +64,7 @@ class FileWrites : public LogTest {
 
     int streams_ = 0;
 };
-INSTANTIATE_TEST_SUITE_P(Log, FileWrites, ::testing::Values(kPage), medium_name);
+INSTANTIATE_TEST_SUITE_P(Log, FileWrites, ::testing::Values(kRealDisk), medium_name);
 
 // The sizes lie around the limits of the system call, of a large write and of its buffer.
 TEST_P(FileWrites, RecordsOfAllSizesReachReadersTheMirrorAndTheNextRun) {
@@ -123,7 +120,6 @@ TEST_P(FileWrites, ALazyRecordSurvivesAKill) {
 TEST_P(FileWrites, ALargeForceTakesNoFaultForEachPage) {
     create(kMegabyte, 16 * kMegabyte);
     Log log = open();
-    if (is_in_memory(log)) GTEST_SKIP() << "/tmp is not on a disk";
     Stream stream = must(log.add_stream("s", Writers::one));
     const auto record = pattern(1, 200'000);
     must(stream.append(record));
@@ -139,7 +135,6 @@ TEST_P(FileWrites, ASmallRecordAfterALargeOneDoesNotUseTheMapping) {
 #endif
     create(8 * kMegabyte, 48 * kMegabyte);
     Log log = open();
-    if (is_in_memory(log)) GTEST_SKIP() << "/tmp is not on a disk";
     Stream stream = must(log.add_stream("s", Writers::one));
     const auto large = pattern(1, 50'000), small = pattern(2, 100);
     long faults = 0;
@@ -156,7 +151,6 @@ TEST_P(FileWrites, ASmallRecordAfterALargeOneDoesNotUseTheMapping) {
 TEST_P(FileWrites, OnlyAWriterThatForcesEachSmallRecordAvoidsTheMapping) {
     create(kMegabyte, 16 * kMegabyte);
     Log log = open();
-    if (is_in_memory(log)) GTEST_SKIP() << "/tmp is not on a disk";
     Stream stream = must(log.add_stream("s", Writers::one));
     for (int force = 0; force < 5; ++force) {
         if (force == 2) full_file = os::status_of(path_)->st_ino;
@@ -193,7 +187,6 @@ TEST_P(FileWrites, ALimitOnFileSizesDoesNotHoldWithinThePool) {
 
 TEST_P(FileWrites, AFileThatWasTruncatedIsNotLengthenedAgain) {
     create(64 << 10);
-    if (is_in_memory(open())) GTEST_SKIP() << "/tmp is not on a disk";
     ::setenv("CINNABAR_TEST_FOLDER", folder_.c_str(), 1);
     const auto append_after_truncation = [&] {
         ::signal(SIGBUS, SIG_DFL);  // Sanitizers have a handler of their own.
@@ -213,7 +206,6 @@ TEST_P(FileWrites, BothFilesOfAMirrorAreSyncedAtTheSameTime) {
     create(64 << 10);
     must(set_mirror(path_, folder_ / "mirror"));
     Log log = open();
-    if (is_in_memory(log)) GTEST_SKIP() << "/tmp is not on a disk";
     Stream stream = must(log.add_stream("s", Writers::one));
     std::atomic<int> pairs = 0;
     std::barrier both(2, [&]() noexcept { ++pairs; });

@@ -12,12 +12,15 @@
 #include <cstring>
 #include <filesystem>
 #include <fstream>
+#include <optional>
 #include <random>
 #include <stdexcept>
 #include <string>
 #include <vector>
 
 #include "cinnabar/log.hpp"
+#include "disk_path.hpp"
+#include "full_suite.hpp"
 
 namespace cinnabar {
 
@@ -85,10 +88,15 @@ struct Medium {
     const char* name;
     const char* folder;
     Emulate emulate;
+    bool takes_disk_path = false;
 };
 
 inline const Medium kCacheLine{"cache_line", "/dev/shm", Emulate::cache_line};
-inline const Medium kPage{"page", "/tmp", Emulate::no};
+// For tests that depend on a real page cache or on the duration of a sync. /tmp may be tmpfs.
+inline const Medium kRealDisk{"page", "/var/tmp", Emulate::no, true};
+// The code for disks. Only the full suite waits for a real one.
+inline const Medium kPage =
+    is_full_suite() ? kRealDisk : Medium{"page", "/dev/shm", Emulate::no, true};
 
 struct Read {
     Lsn lsn;
@@ -160,6 +168,7 @@ inline uint64_t features_of(const std::filesystem::path& path) {
 class LogTest : public ::testing::TestWithParam<Medium> {
   protected:
     void SetUp() override {
+        if (GetParam().takes_disk_path) disk_path_.emplace();
         ::testing::GTEST_FLAG(death_test_style) = "threadsafe";
         // A death test's child runs the test anew, in its parent's directory: the parent cleans up.
         if (const char* parents = std::getenv("CINNABAR_TEST_FOLDER")) {
@@ -224,6 +233,7 @@ class LogTest : public ::testing::TestWithParam<Medium> {
     std::filesystem::path folder_;
     std::filesystem::path path_;
     int copies_ = 0;
+    std::optional<DiskPath> disk_path_;
 };
 
 inline std::string medium_name(const ::testing::TestParamInfo<Medium>& info) {

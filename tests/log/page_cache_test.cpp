@@ -50,7 +50,7 @@ class DiskWrites : public LogTest {
         EXPECT_LE(dirtied, kForces * 2 * page);
     }
 };
-INSTANTIATE_TEST_SUITE_P(Log, DiskWrites, ::testing::Values(kPage), medium_name);
+INSTANTIATE_TEST_SUITE_P(Log, DiskWrites, ::testing::Values(kRealDisk), medium_name);
 
 TEST_P(DiskWrites, AreSmallAfterTheFileWasRead) {
     fill(kMegabyte);
@@ -108,7 +108,6 @@ TEST_P(DiskWrites, ForSegmentHeadersNeedNoSyncOfTheirOwn) {
     create(64 << 10, 16 * kMegabyte);
     for (int run = 0; run < 2; ++run) {  // The second finds headers that it must make durable.
         Log log = open();
-        if (log.medium().file_system == "tmpfs") GTEST_SKIP() << "syncs cost nothing on tmpfs";
         if (run == 0) must(log.add_stream("s", Writers::one));
         Stream stream = must(log.stream("s"));
         const ServiceId service =

@@ -19,6 +19,7 @@
 #include <string>
 #include <vector>
 
+#include "disk_path.hpp"
 #include "format/codec.hpp"
 #include "os/mapping.hpp"
 #include "pool/pool.hpp"
@@ -37,6 +38,7 @@ struct Place {
 class PoolTest : public ::testing::TestWithParam<Place> {
   protected:
     void SetUp() override {
+        if (std::string_view(GetParam().name) == "disk") disk_path_.emplace();
         struct statvfs room = {};
         if (::statvfs(GetParam().folder, &room) != 0 ||
             room.f_bavail * room.f_frsize < (uint64_t{256} << 20) ||
@@ -86,6 +88,7 @@ class PoolTest : public ::testing::TestWithParam<Place> {
 
     std::filesystem::path folder_;
     std::filesystem::path path_;
+    std::optional<DiskPath> disk_path_;
 };
 
 inline std::vector<char> bytes_of(const std::filesystem::path& path) {

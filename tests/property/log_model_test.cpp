@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "cinnabar/log.hpp"
+#include "disk_path.hpp"
 
 namespace cinnabar {
 namespace {
@@ -292,6 +293,7 @@ TEST_P(LogModel, HoldsWhatTheModelHoldsEmulated) {
 }
 
 TEST_P(LogModel, HoldsWhatTheModelHoldsOnPages) {
+    const DiskPath disk_path;
     run_on("/tmp", Emulate::no, 4);
 }
 

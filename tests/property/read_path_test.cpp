@@ -196,7 +196,8 @@ class ReadPath : public LogTest {
     int shortened_ = 0;
 };
 INSTANTIATE_TEST_SUITE_P(Property, ReadPath,
-                         ::testing::Values(Medium{"page", "/dev/shm", Emulate::no}, kCacheLine),
+                         ::testing::Values(Medium{"page", "/dev/shm", Emulate::no, true},
+                                           kCacheLine),
                          medium_name);
 
 TEST_P(ReadPath, AllConsumersAgreeOnACrashedOrCorruptedPool) {

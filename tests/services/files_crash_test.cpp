@@ -1,5 +1,6 @@
 // Power fails at every point of a commit of TransactionalFiles. Each mutant skips the syncs of one
 // ordering rule of engine/services/files/staging.hpp, and the search must find it.
+#include "disk_path.hpp"
 #include "files_fixture.hpp"
 #include "services/crash_budget.hpp"
 
@@ -12,7 +13,9 @@ constexpr const char* kAfter = "gone=new there/ there/saved=1 there/stays=3 x=5 
 struct OpenFolder {
     explicit OpenFolder(const fs::path& top)
         : files("files", top / "files"),
-          node(must(Node::open(top / "pool", {.services = {&files}}))) {}
+          node(must(Node::open(top / "pool", {.services = {&files}}))) {
+        require_disk_path();
+    }
     TransactionalFiles files;
     std::unique_ptr<Node> node;
 };
@@ -82,6 +85,7 @@ class FilesCrash : public testing::TestWithParam<const char*> {
         return must(crash::run_directory(top_, test, crash_budget(8, failing)));
     }
 
+    const DiskPath disk_path_;
     fs::path top_;
 };
 class FilesMutant : public FilesCrash {};

@@ -1,5 +1,6 @@
 // Power fails at every point while a heap splits and joins blocks, and while regions grow. Each
 // mutant omits the sync after one step of the growth in engine/services/memory/regions.hpp.
+#include "disk_path.hpp"
 #include "files_fixture.hpp"
 #include "heap_fixture.hpp"
 #include "memory_fixture.hpp"
@@ -27,6 +28,7 @@ class HeapCrash : public testing::TestWithParam<const char*> {
     }
     // Returns the table after the commit.
     std::string churn(OpenHeap& open, size_t steps, crash::History* history = nullptr) {
+        require_disk_path();
         std::string text;
         size_t operation = 0;
         open.commit_on_table(kSlots, [&](BlockTable& table) {
@@ -40,6 +42,7 @@ class HeapCrash : public testing::TestWithParam<const char*> {
     // Returns the table, and throws unless all of the heap's space can be used again.
     static std::string recover_heap(const fs::path& folder, uint64_t bytes) {
         OpenHeap open(folder, with_size(folder, bytes));
+        require_disk_path();
         if (!is_zero(open.memory.region().subspan(kSmallBytes)) || !is_zero(open.memory.region(1)))
             return "there are bytes that no transaction has stored";
         std::string text;
@@ -87,6 +90,7 @@ class HeapCrash : public testing::TestWithParam<const char*> {
         return search({.workload = workload, .recover_file = recover}, at_start, 8);
     }
 
+    const DiskPath disk_path_;
     std::string folder_ = "/dev/shm/cinnabar-test.XXXXXX";
     std::mt19937_64 random_;
 };

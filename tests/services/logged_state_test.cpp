@@ -182,6 +182,7 @@ TEST_P(State, TransfersThatDeadlockKeepTheSum) {
         }
     };
     std::vector<std::future<void>> threads;
+    threads.reserve(6);
     for (uint64_t i = 0; i < 6; ++i)
         threads.push_back(std::async(std::launch::async, transfer_many, std::mt19937_64(seed + i)));
     for (auto& thread : threads) thread.get();

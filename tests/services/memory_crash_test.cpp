@@ -1,6 +1,7 @@
 // Power fails at every point of commits, an abort and a truncation of RecoverableMemory. Each
 // mutant breaks one ordering rule of engine/services/memory/memory_core.hpp, or of
 // engine/node/local_path.hpp.
+#include "disk_path.hpp"
 #include "files_fixture.hpp"
 #include "memory_fixture.hpp"
 #include "services/crash_budget.hpp"
@@ -50,7 +51,9 @@ struct OpenMemory {
         : memory("memory", {.regions = two_regions(folder, in_place).regions,
                             .in_place = in_place,
                             .lock_ranges = false}),
-          node(must(Node::open(folder / "pool", {.services = {&memory}}))) {}
+          node(must(Node::open(folder / "pool", {.services = {&memory}}))) {
+        require_disk_path();
+    }
     RecoverableMemory memory;
     std::unique_ptr<Node> node;
 };
@@ -126,6 +129,7 @@ class MemoryCrash : public testing::TestWithParam<const char*> {
         return must(crash::run_directory(folder_, test, crash_budget(3)));
     }
 
+    const DiskPath disk_path_;
     std::string folder_ = "/dev/shm/cinnabar-test.XXXXXX";
 };
 class MemoryMutant : public MemoryCrash {};

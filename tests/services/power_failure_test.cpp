@@ -1,4 +1,5 @@
 // Power fails at every point while two stores commit together and write checkpoints.
+#include "disk_path.hpp"
 #include "fixture.hpp"
 #include "full_suite.hpp"
 #include "services/crash_budget.hpp"
@@ -13,7 +14,9 @@ std::string value_after(size_t commits) {
 
 struct TwoStores {
     explicit TwoStores(const std::string& folder)
-        : node(must(Node::open(folder + "/pool", {.services = {&left, &right}}))) {}
+        : node(must(Node::open(folder + "/pool", {.services = {&left, &right}}))) {
+        require_disk_path();
+    }
 
     std::string digest() {
         return std::to_string(left.data["key"].size()) + " " +

@@ -4,6 +4,7 @@
 #include <string>
 
 #include "base/system_page.hpp"
+#include "os/file_system.hpp"
 #include "pool/mirror/mirror.hpp"
 
 namespace cinnabar::log {
@@ -11,8 +12,7 @@ namespace cinnabar::log {
 PagePreparer::PagePreparer(const pool::Pool& pool)
     : space_(std::shared_ptr<void>(), &pool.space()) {
     const auto is_disk = [&](const std::string& file_system) {
-        return pool.medium().domain == Domain::page && file_system != "tmpfs" &&
-               file_system != "ramfs";
+        return pool.medium().domain == Domain::page && !os::FileSystem{file_system}.is_in_memory();
     };
     const size_t bytes = whole_pages_of(pool.file_bytes());
     if (is_disk(pool.medium().file_system))

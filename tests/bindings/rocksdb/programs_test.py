@@ -11,6 +11,7 @@ import tarfile
 import time
 import unittest
 
+from disk_path import require_disk_path, take_disk_path
 from program import (CORRUPT, GAPS, IO, IS_FULL_SUITE, LOCKED, PROGRAM, USAGE, ProgramTest,
                      full_suite_only)
 
@@ -31,6 +32,7 @@ class PluginTest(ProgramTest):
         self.addCleanup(os.chdir, os.getcwd())
         os.chdir(self.folder)
         os.mkdir("data")
+        take_disk_path(self, self.folder)
 
     def call(self, *words, code=0, given=""):
         done = subprocess.run(words, input=given, text=True, errors="replace",
@@ -242,6 +244,8 @@ class Advice(PluginTest):
                 writer.kill()
         os.replace("old", "data/pool")
         self.repair_as_advised()
+        replayed = [log.name for log in pathlib.Path("data/db/lost").glob("*.log")]
+        self.assertGreater(min(replayed), copied.name, "flushed writes were replayed again")
         self.ldb("put", "z", "1")
         self.assertEqual(self.ldb("get", "0"), "a\n")
 
@@ -300,6 +304,8 @@ class Kills(PluginTest):
             with self.writer(dice.choice([5, 50]), dice.choice([1, 10**9])) as writer:
                 # One kill in four does not wait for the recovery.
                 lines = writer.stdout.readline() if dice.random() < 0.75 else ""
+                if lines:
+                    require_disk_path(writer)
                 time.sleep(dice.uniform(0, 0.005 if lines else 0.06))
                 writer.kill()
                 numbers = [int(line) for line in (lines + writer.stdout.read()).split()]

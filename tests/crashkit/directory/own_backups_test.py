@@ -3,6 +3,7 @@ import os
 import unittest
 
 from directory_run import FAIL, FULL, OK, PROGRAM, VIOLATION, DirectoryRun
+from disk_path import take_disk_path
 
 WITHOUT_FSYNC = f"LD_PRELOAD={os.environ['LOST_FSYNC']} "
 BUDGET = ("--seconds", "30" if FULL else "4", "--fixes", "0", "--violations", "1", *FAIL)
@@ -18,9 +19,12 @@ CHECK = f"""f() {{ saved=$(sed -n 's/^saved //p' | tail -n 1)
 
 
 class OwnBackups(DirectoryRun):
+    parent_folder = "/var/tmp" if FULL else "/dev/shm"
+
     def setUp(self):
         """Each state of the pool has released the records of the one before."""
         super().setUp()
+        take_disk_path(self, self.top)
         self.shell(f"""{PROGRAM} create pool --size 8M --segment-size 4K
             {PROGRAM} stream add pool s; {PROGRAM} service add pool v --stream s
             for n in 1 2 3; do

@@ -3,6 +3,7 @@ import os
 import unittest
 
 from directory_run import FAIL, FULL, OK, PROGRAM, VIOLATION, DirectoryRun
+from disk_path import take_disk_path
 
 WITHOUT_FSYNC = f"LD_PRELOAD={os.environ['LOST_FSYNC']} "
 CREATE = f"{PROGRAM} create db/pool --size 8M --segment-size 256K"
@@ -31,8 +32,11 @@ CHECK = """f() { cat > "$1/said"; pool=$1/%(name)s
 
 
 class OwnPools(DirectoryRun):
+    parent_folder = "/var/tmp" if FULL else "/dev/shm"
+
     def setUp(self):
         super().setUp()
+        take_disk_path(self, self.top)
         self.write_records("before", [])
         self.write_records("records", [])
 

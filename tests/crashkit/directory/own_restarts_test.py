@@ -5,6 +5,7 @@ import os
 import unittest
 
 from directory_run import FULL, OK, VIOLATION, DirectoryRun
+from disk_path import take_disk_path
 
 CHECK = """f() { promised=$(awk '/^forced/ { n = $2 + 1 } /^appended/ { n++ } END { print n + 0 }')
     said=$(cd "$1" && %s 0) || { echo "$said"; exit 1; }
@@ -12,7 +13,11 @@ CHECK = """f() { promised=$(awk '/^forced/ { n = $2 + 1 } /^appended/ { n++ } EN
 
 
 class OwnRestarts(DirectoryRun):
-    parent_folder = "/var/tmp"  # On tmpfs the log knows that no sync can fail.
+    parent_folder = "/var/tmp"  # The tester asks for dirty pages, and tmpfs cannot tell.
+
+    def setUp(self):
+        super().setUp()
+        take_disk_path(self, self.top)
 
     def restart(self, code, program, workload, verb, kinds="sync,kill"):
         """Each crash point gets the image in which nothing survives."""

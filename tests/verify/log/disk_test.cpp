@@ -11,6 +11,7 @@
 #include "cinnabar/crash_directory.hpp"
 #include "cinnabar/log.hpp"
 #include "cinnabar/mirror.hpp"
+#include "disk_path.hpp"
 #include "full_suite.hpp"
 
 namespace cinnabar {
@@ -120,7 +121,7 @@ Log open_read_only(const fs::path& pool) {
 
 // Reads a recovered log, appends to it, and verifies that the next open finds that record too.
 State read_and_append(Log log, const fs::path& pool) {
-    require(log.medium().domain == Domain::page, "TMPDIR must not be on persistent memory");
+    require_disk_path();
     const State state = state_of(log);
     const std::string payload = payload_of(state.end, 100);
     must(must(log.stream("wal")).append(std::as_bytes(std::span(payload))));
@@ -135,7 +136,9 @@ State read_and_append(Log log, const fs::path& pool) {
 class Writer {
   public:
     Writer(const fs::path& pool, History& history)
-        : log(must(Log::open(pool))), stream_(must(log.stream("wal"))), history_(history) {}
+        : log(must(Log::open(pool))), stream_(must(log.stream("wal"))), history_(history) {
+        require_disk_path();
+    }
 
     void append(size_t count, Durability durability = Durability::forced) {
         for (size_t i = 0; i < count; ++i) {
@@ -169,7 +172,8 @@ class Writer {
 class Disk : public testing::Test {
   protected:
     void SetUp() override {
-        std::string name = fs::temp_directory_path() / "cinnabar-disk-test.XXXXXX";
+        std::string name =
+            fs::path(is_full_suite() ? "/var/tmp" : "/dev/shm") / "cinnabar-disk-test.XXXXXX";
         ASSERT_NE(::mkdtemp(name.data()), nullptr);
         root_ = name;
         fs::create_directory(root_ / "live");
@@ -225,6 +229,7 @@ class Disk : public testing::Test {
         return digest_of(read_and_append(must(Log::open(folder / "pool")), folder / "pool"));
     }
 
+    const DiskPath disk_path_;
     fs::path root_, pool_;
 };
 

@@ -6,6 +6,7 @@
 #include <iostream>
 
 #include "cinnabar/crash_directory.hpp"
+#include "disk_path.hpp"
 #include "full_suite.hpp"
 #include "verify/raft/model.hpp"
 
@@ -25,6 +26,7 @@ class RecordedStore {
         model_.member = "one";
         const size_t operation = history_.begin(model_.digest());
         store_.emplace(must(RaftLog::open(pool, {.member = model_.member, .create = create})));
+        require_disk_path();
         history_.acknowledge(operation);
     }
 
@@ -91,6 +93,7 @@ class RaftOnFiles : public testing::Test {
     std::string recover(const fs::path& pool) const {
         RaftOptions options{.create = create_};
         RaftLog store = must(RaftLog::open(pool, options));
+        require_disk_path();
         const Model found = Model::of(store), expected = write_further(store, found);
         must(store.close());
         options.open.read_only = true;
@@ -99,6 +102,7 @@ class RaftOnFiles : public testing::Test {
         return found.digest();
     }
 
+    const DiskPath disk_path_;
     const MemoryFolder root_;
     const fs::path folder_ = root_.path() / "live", pool_ = folder_ / "pool";
     CreateOptions create_ = {.pool_bytes = kFileBytes, .segment_bytes = 128 << 10};
@@ -117,7 +121,7 @@ TEST_F(RaftOnFiles, TheFirstOpenSurvivesCrashesAndFailingSyncs) {
 
 // A member acts on what it finds at its start, so that counts as acknowledged.
 TEST_F(RaftOnFiles, ARestartAfterAKillOrAFailedSyncLosesNothing) {
-    // On tmpfs the log knows that no sync can fail.
+    // The tester asks the kernel which pages are dirty again, and tmpfs cannot tell.
     std::string disk = "/var/tmp/cinnabar-test.XXXXXX";
     ASSERT_NE(::mkdtemp(disk.data()), nullptr);
     const fs::path pool = disk + "/pool";
@@ -127,6 +131,7 @@ TEST_F(RaftOnFiles, ARestartAfterAKillOrAFailedSyncLosesNothing) {
         .syncs = true, .runs_max = is_full_suite() ? 200U : 12U, .kills = true, .restarts = true};
     const auto workload = [&](crash::History& history) {
         RaftLog store = must(RaftLog::open(pool));
+        require_disk_path();
         const uint64_t found = must(store.group(1)).last_index;
         history.acknowledge(history.begin(std::to_string(found)));
         for (uint64_t index = found + 1; index <= found + 4; ++index) {

@@ -1,0 +1,52 @@
+// The switch of disk_path.hpp selects the code for disks on tmpfs, and nothing else does.
+#include "disk_path.hpp"
+
+#include "fixture.hpp"
+#include "os/reload.hpp"
+
+namespace cinnabar::log_test {
+namespace {
+
+class PathOnTmpfs : public LogTest {
+  protected:
+    void SetUp() override {
+        LogTest::SetUp();
+        create(64 << 10);
+        if (!std::filesystem::exists("/proc/self/io")) GTEST_SKIP() << "the kernel counts no IO";
+    }
+
+    // "rchar:" and "wchar:" count the bytes that system calls have read and written.
+    static uint64_t counted_bytes(std::string_view wanted) {
+        std::ifstream counters("/proc/self/io");
+        uint64_t bytes = 0;
+        for (std::string name; counters >> name >> bytes;)
+            if (name == wanted) break;
+        return bytes;
+    }
+};
+INSTANTIATE_TEST_SUITE_P(Log, PathOnTmpfs,
+                         testing::Values(Medium{"as_memory", "/dev/shm", Emulate::no},
+                                         Medium{"as_disk", "/dev/shm", Emulate::no, true}),
+                         medium_name);
+
+TEST_P(PathOnTmpfs, OnlyADiskHasAWorkingCopyAndWritesRecordsBySystemCalls) {
+    EXPECT_FALSE(is_on_disk_path());
+    Log log = open();
+    EXPECT_EQ(log.medium().file_system, "tmpfs");
+    EXPECT_EQ(is_on_disk_path(), GetParam().takes_disk_path);
+    Stream stream = must(log.add_stream("s", Writers::one));
+    const uint64_t before = counted_bytes("wchar:");
+    for (uint64_t i = 0; i < 20; ++i) must(stream.append(pattern(i, 5000)));
+    EXPECT_EQ(counted_bytes("wchar:") - before >= 20 * 5000, GetParam().takes_disk_path);
+}
+
+TEST_P(PathOnTmpfs, OnlyADiskIsReloaded) {
+    std::ofstream(folder_ / "file") << std::string(kMegabyte, 'x');
+    const os::File file = must(os::File::open(folder_ / "file", O_RDWR));
+    const uint64_t before = counted_bytes("rchar:");
+    must(os::reload_from_device(file));
+    EXPECT_EQ(counted_bytes("rchar:") - before >= kMegabyte, GetParam().takes_disk_path);
+}
+
+}  // namespace
+}  // namespace cinnabar::log_test
