@@ -1,6 +1,7 @@
 # All tests. One ctest entry per GoogleTest case, so that a failure has a name and every case a
 # process of its own; the cases are listed when ctest starts, never during the build.
 include(GoogleTest)
+include(modules.cmake)
 
 add_library(test_program OBJECT test_program.cpp)
 target_link_libraries(test_program PRIVATE cinnabar_flags)
@@ -38,7 +39,6 @@ function(cinnabar_test NAME)
                           GTest::gtest_main)
     if(TEST_UNOPTIMISED)
         target_link_libraries(test_${NAME} PRIVATE cinnabar_unoptimised)
-        set_target_properties(test_${NAME} PROPERTIES UNITY_BUILD_BATCH_SIZE 20)
     endif()
     set(properties TIMEOUT ${TEST_TIMEOUT})
     if(TEST_LABELS)
@@ -94,13 +94,13 @@ set(cost_long 1000)
 set(folders base os format medium pool log raft node services backup ipc crashkit/sim bench
     property commit verify/commit verify/session verify/log crashkit/crash crashkit/directory
     bindings libraft fuzz)
-list(APPEND folders verify/raft)
+list(APPEND folders verify/raft cli)
 if(CINNABAR_SANITIZE MATCHES fuzzer)
     set(folders fuzz)
 endif()
 if(NOT CINNABAR_SANITIZE)
     # Tests of the house and of whole programs.
-    list(APPEND folders model cli dax golden examples layering packaging release tidy go)
+    list(APPEND folders model dax golden examples layering packaging release tidy go)
 endif()
 if(CMAKE_CROSSCOMPILING)
     # The other tests start programs, or need more libraries than tools/aarch64 unpacks.
@@ -114,3 +114,4 @@ endif()
 foreach(folder IN LISTS folders)
     add_subdirectory(${folder})
 endforeach()
+cinnabar_list_modules()

@@ -1,5 +1,7 @@
 # The benchmark's own tests. The executable has its own main: the benchmark starts it again as a
 # worker.
+cinnabar_tests_start(cinnabar_program ALL_OF bench)
+
 if(TARGET cinnabar_bench_force)
     cinnabar_test(bench
         SOURCES main.cpp clock_test.cpp harness_test.cpp

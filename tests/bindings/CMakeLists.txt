@@ -1,5 +1,7 @@
 # The C ABI, from programs in C11; and with pytest its symbols, the Python package, and the calls of
 # libpmemlog beside the real ones. PostgreSQL and RocksDB have folders of their own.
+cinnabar_tests_start(cinnabar_program cinnabar_bench_loops ALL_OF bindings)
+
 if(TARGET cinnabar_rocksdb)
     add_subdirectory(rocksdb)
 endif()

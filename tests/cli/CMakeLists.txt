@@ -1,4 +1,5 @@
 # Tests with real processes: the command line, and a writer that is killed.
+cinnabar_tests_start(cinnabar_program without_call ALL_OF bindings/examples)
 
 add_executable(kill_writer kill_writer.cpp real_text.cpp)
 target_link_libraries(kill_writer PRIVATE cinnabar::cinnabar cinnabar_flags)
@@ -65,10 +66,13 @@ if(TARGET cinnabar_program)
     target_link_libraries(shifted_clock PRIVATE cinnabar_flags)
     add_executable(raft_writer raft_writer.cpp)
     target_link_libraries(raft_writer PRIVATE cinnabar::raft cinnabar_flags)
-    foreach(name archive atomic backup backup_copy bad_input bench bench_device bench_page
-                 byte_class crash
-                 damage gaps large_records live_pool mirror round_trip salvage sentences simulate
-                 system user_text verbs atomic_oracle jobs raft)
+    set(names archive atomic backup backup_copy bad_input byte_class damage gaps large_records
+              live_pool mirror round_trip salvage sentences user_text verbs atomic_oracle jobs raft)
+    # These measure time, repeat the searches of tests/verify, or set limits that no sanitizer fits.
+    if(NOT CINNABAR_SANITIZE)
+        list(APPEND names bench bench_device bench_page crash simulate system)
+    endif()
+    foreach(name IN LISTS names)
         add_test(NAME integration.${name}
                  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py)
         set(programs "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>"
@@ -83,5 +87,9 @@ if(TARGET cinnabar_program)
         endif()
         set_tests_properties(integration.${name} PROPERTIES
             LABELS integration TIMEOUT 1800 ENVIRONMENT "${programs}")
+        if(CINNABAR_SANITIZE)    # The preloaded libraries come before the sanitizer's.
+            set_property(TEST integration.${name} PROPERTY ENVIRONMENT_MODIFICATION
+                         ASAN_OPTIONS=path_list_append:verify_asan_link_order=0)
+        endif()
     endforeach()
 endif()

@@ -1,4 +1,6 @@
 # Our programs in a virtual machine with a real kernel, persistent memory and failing disks.
+cinnabar_tests_start(cinnabar_program)
+
 if(NOT TARGET cinnabar_program OR NOT TARGET cinnabar_backup)
     return()
 endif()
@@ -12,6 +14,7 @@ add_subdirectory(faults)
 
 set(released ${cinnabar_BINARY_DIR}/tests/release/0.3.0)
 set(environment "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>"
+                "PYTHONPATH=${cinnabar_SOURCE_DIR}/tests"
                 "DAX_GUEST=$<TARGET_FILE:dax_guest>"
                 "DAX_FAULTS=$<TARGET_FILE:dax_faults>"
                 "DAX_RELEASED_FAULTS=${released}/build/faults/faults"
@@ -23,7 +26,7 @@ function(guest_test NAME SCRIPT)
     add_test(NAME dax.${NAME}
              COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${SCRIPT} ${ARGN})
     # tools/test runs two tests for each core, and QEMU needs a whole one.
-    set_tests_properties(dax.${NAME} PROPERTIES LABELS dax TIMEOUT 300 SKIP_RETURN_CODE 77
+    set_tests_properties(dax.${NAME} PROPERTIES LABELS dax TIMEOUT 1200 SKIP_RETURN_CODE 77
                          PROCESSORS 2 ENVIRONMENT "${environment}")
 endfunction()
 

@@ -1,4 +1,6 @@
 # The examples run, the manual shows their code, and its links resolve.
+cinnabar_tests_start(cinnabar_program ALL_OF bindings/examples)
+
 add_test(NAME examples.manual
          COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/manual_test.py)
 add_test(NAME examples.reference

@@ -7,6 +7,7 @@ if(NOT TARGET cinnabar_program OR CINNABAR_SANITIZE OR CMAKE_CROSSCOMPILING)
     return()
 endif()
 
+cinnabar_tests_start(cinnabar_program)
 add_executable(pool_maker pool_maker.cpp)
 target_link_libraries(pool_maker PRIVATE cinnabar::cinnabar cinnabar_flags)
 add_executable(pool_teller pool_teller.cpp)

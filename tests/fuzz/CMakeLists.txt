@@ -13,7 +13,7 @@ function(cinnabar_fuzzer NAME)
     endif()
 endfunction()
 
-add_custom_target(fuzzers)
+add_custom_target(fuzzers ALL)
 cinnabar_fuzzer(pool SOURCES pool.cpp LIBRARIES cinnabar::log)
 cinnabar_fuzzer(node_records SOURCES node_records.cpp LIBRARIES cinnabar::node)
 cinnabar_fuzzer(raft_records SOURCES raft_records.cpp LIBRARIES cinnabar::raft)

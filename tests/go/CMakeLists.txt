@@ -1,5 +1,7 @@
 # The Go module: its tests, and the examples of its manual. They are built with the other tests, so
 # that ctest only runs them. Go decides itself what has to be compiled again.
+cinnabar_tests_start(cinnabar_program)
+
 find_program(CINNABAR_GO go)
 find_path(CINNABAR_GOCODE src/github.com/hashicorp/raft-boltdb PATHS /usr/share/gocode
           NO_DEFAULT_PATH)

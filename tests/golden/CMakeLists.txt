@@ -1,4 +1,6 @@
 # Pools of every format that was released. README.md says how they are made.
+cinnabar_tests_start(cinnabar_program pool_driver pool_teller ALL_OF bindings/examples)
+
 if(TARGET pool_teller)
     add_executable(golden_node golden_node.cpp)
     target_link_libraries(golden_node PRIVATE cinnabar::cinnabar cinnabar_flags)

@@ -4,6 +4,8 @@
 #                          include path; "public": each public header, without any room
 #   layering.link.ROOM     the whole library links with only the rooms below and its own libraries
 # The last two are targets that the test builds, so that they cost nothing while nothing changed.
+cinnabar_tests_start(ALL_OF engine)
+
 get_property(rooms GLOBAL PROPERTY CINNABAR_TABLE)
 set(engine ${cinnabar_SOURCE_DIR}/engine)
 

@@ -1,4 +1,6 @@
 # libraft on cinnabar: its raft_io alone, real members under kills, and power failures.
+cinnabar_tests_start(cinnabar_program libraft_member)
+
 if(NOT TARGET cinnabar_libraft)
     return()
 endif()
@@ -20,7 +22,8 @@ set(scripts cluster)
 set(environment MEMBER=$<TARGET_FILE:libraft_member> LIBRAFT_VERSION=${LIBRAFT_raft_VERSION})
 if(TARGET cinnabar_program AND TARGET cinnabar_crash_directory AND NOT CINNABAR_SANITIZE)
     list(APPEND scripts power)
-    list(APPEND environment CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>)
+    list(APPEND environment CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>
+         PYTHONPATH=${cinnabar_SOURCE_DIR}/tests)
 endif()
 foreach(script IN LISTS scripts)
     add_test(NAME libraft.${script}

@@ -1,6 +1,8 @@
 # What others get: the installation, used by find_package and by pkg-config from a moved prefix, and
 # the source tree embedded in another project. The consumer sees public headers alone. Before that:
 # what tools/setup installs.
+cinnabar_tests_start(ALL_OF engine bindings tools)
+
 set(prefix ${CMAKE_CURRENT_BINARY_DIR}/prefix)
 
 function(add_packaging_test NAME)

@@ -1,4 +1,6 @@
 # PostgreSQL as a participant, against real servers. Without a server program the tests are skipped.
+cinnabar_tests_start(cinnabar_program)
+
 file(GLOB server_folders /usr/lib/postgresql/*/bin)
 find_program(CINNABAR_INITDB initdb HINTS ${server_folders})
 

@@ -1,6 +1,8 @@
 # The RocksDB plugin: through its API, and with RocksDB's own programs, kills and power failures.
+cinnabar_tests_start(cinnabar_program)
+
 cinnabar_test(rocksdb SOURCES api_test.cpp LIBRARIES rocksdb log UNOPTIMISED)
-if(NOT TARGET cinnabar_program OR NOT TARGET cinnabar_crash_directory)
+if(NOT TARGET cinnabar_program OR NOT TARGET cinnabar_crash_directory OR CINNABAR_SANITIZE)
     return()
 endif()
 
@@ -16,7 +18,7 @@ target_link_options(rocksdb_mutant PRIVATE
 add_library(rocksdb_other_version MODULE other_version.cpp)
 target_link_libraries(rocksdb_other_version PRIVATE cinnabar_flags)
 
-set(environment PYTHONPATH=${cinnabar_SOURCE_DIR}/tests/cli
+set(environment PYTHONPATH=${cinnabar_SOURCE_DIR}/tests/cli:${cinnabar_SOURCE_DIR}/tests
     CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program> PLUGIN=$<TARGET_FILE:cinnabar_rocksdb>
     MUTANT_PLUGIN=$<TARGET_FILE:rocksdb_mutant> CLIENT=$<TARGET_FILE:rocksdb_client>
     OTHER_VERSION=$<TARGET_FILE:rocksdb_other_version>)

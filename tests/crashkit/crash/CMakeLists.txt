@@ -1,4 +1,6 @@
 # The kit for crash-testing one's own structures, on ones that are right and ones that are not.
+cinnabar_tests_start(cinnabar_program)
+
 cinnabar_test(kit SOURCES bad_input_test.cpp bad_recovery_test.cpp budget_test.cpp
                           cause_test.cpp interrupted_test.cpp json_test.cpp oracle_test.cpp
                           recovery_crash_test.cpp region_test.cpp report_test.cpp

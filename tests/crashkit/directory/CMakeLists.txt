@@ -1,4 +1,6 @@
 # Crash tests of directories.
+cinnabar_tests_start(cinnabar_program)
+
 if(NOT TARGET cinnabar_crash_directory)
     return()
 endif()
@@ -19,7 +21,7 @@ if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
     set(programs "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>" "STORES=$<TARGET_FILE:stores>"
                  "STATIC_WRITER=$<TARGET_FILE:static_writer>"
                  "WITHOUT_CALL=$<TARGET_FILE:without_call>"
-                 "LOST_FSYNC=$<TARGET_FILE:lost_fsync>")
+                 "LOST_FSYNC=$<TARGET_FILE:lost_fsync>" PYTHONPATH=${cinnabar_SOURCE_DIR}/tests)
     foreach(part advice attributes command continuous failing_calls kernel_rules own_backups
                  own_pools real_programs replies restarts search servers)
         add_test(NAME directory.${part}
