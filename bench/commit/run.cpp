@@ -257,9 +257,9 @@ Json measure_threads(Run& run, const CommitBenchOptions& options, Stand& stand, 
     return rows;
 }
 
-// Adds the rows of a medium to `json`, and returns their tables.
+// Adds the rows of a medium to `document`, and returns their tables.
 std::string measure_medium(Run& run, const CommitBenchOptions& options, const CommitMedium& medium,
-                           Json& json) {
+                           Json& document) {
     const auto directories = medium.on_disk ? usual_disk_directories(options.disk_directory)
                                             : usual_directories(options.directory);
     if (directories.empty()) return "";
@@ -274,7 +274,7 @@ std::string measure_medium(Run& run, const CommitBenchOptions& options, const Co
                 measure_row(run, options.round_count(), stand, medium, services, "recoverable"));
     for (const char* votes : {"half", "volatile", "read_only"})
         rows.push_back(measure_row(run, options.round_count(), stand, medium, 4, votes));
-    json["results"].insert(json["results"].end(), rows.begin(), rows.end());
+    document["results"].insert(document["results"].end(), rows.begin(), rows.end());
     std::string text = medium.name;
     if (medium.fence_ns != 0)
         text += ": MODELLED, " + duration_text(medium.fence_ns) + " at each fence (" +
@@ -287,13 +287,13 @@ std::string measure_medium(Run& run, const CommitBenchOptions& options, const Co
                                 {"in forced appends of 64 B", "ratio_to_forced_append", as_spread},
                                 {"forces", "forces_per_commit"}});
     if (medium.fence_ns == 0) {
-        Json& threads = json[medium.on_disk ? "disk_threads" : "memory_threads"];
+        Json& threads = document[medium.on_disk ? "disk_threads" : "memory_threads"];
         threads = measure_threads(run, options, stand, medium.on_disk);
         text += "\n" + table(threads, {{"threads", "threads"},
                                        {"commits/s", "commits_per_s"},
                                        {"times one thread", "ratio_to_one_thread", as_spread}});
     }
-    if (!stand.verify()) json["verified"] = false;
+    if (!stand.verify()) document["verified"] = false;
     return text + "\n";
 }
 

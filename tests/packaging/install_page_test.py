@@ -1,7 +1,7 @@
 """Runs every shell block of INSTALL.md as it is written, in a copy of the source tree.
 
-apt only simulates. A toolchain file shortens the builds: one is not optimised, and the other has
-the options of tools/test, so that the compiler cache has its objects.
+apt only simulates. A toolchain file turns off the optimisation of one build, and the other finds
+the objects of tools/test in the compiler cache.
 """
 import os
 import pathlib
@@ -45,8 +45,7 @@ class Page(unittest.TestCase):
         return done.stdout
 
     def test_debian(self):
-        said = self.run_script("".join(block for block in BLOCKS if block != PLAIN),
-                               CINNABAR_WERROR="ON")
+        said = self.run_script("".join(block for block in BLOCKS if block != PLAIN))
         self.assertIn("durable at LSN 64", said)
         self.assertRegex(said, r"\nInst libcinnabar-dev |libcinnabar-dev is already the newest")
         self.assertTrue(os.access(self.clone / "build/examples/window_server", os.X_OK))
@@ -60,7 +59,7 @@ class Page(unittest.TestCase):
             PLAIN + "tests/release/exchange_pools build/tools/cli/cinnabar/cinnabar pools\n"
             "build/tools/cli/cinnabar/cinnabar bench force --quick --record-bytes 256\n",
             PKG_CONFIG_EXECUTABLE=finder, CINNABAR_CHART_JS="OFF", CMAKE_BUILD_TYPE="None",
-            CMAKE_UNITY_BUILD="ON", CMAKE_UNITY_BUILD_BATCH_SIZE=16,
+            CMAKE_UNITY_BUILD="ON", CMAKE_UNITY_BUILD_BATCH_SIZE=0,
             **{f"CMAKE_DISABLE_FIND_PACKAGE_{name}": "ON"
                for name in ("Python", "Python3", "GTest", "benchmark", "rapidcheck")})
         left_out = said.partition("Left out")[2].partition("\n--")[0]

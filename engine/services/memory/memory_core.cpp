@@ -20,7 +20,7 @@ constexpr uint16_t kEditsRecord = 0x4D03;
 // Lazy commits are flushed beyond this size, and a larger one is made an ordinary commit.
 constexpr size_t kLazyBytesMax = 256 << 10;
 // Up to this size, the new values are logged together with the commit record.
-constexpr size_t kDeferredBytesMax = 2048;
+constexpr size_t kDeferredEditBytesMax = 2048;
 constexpr size_t kUsualListBytes = 1000;  // A small transaction then needs no reallocation.
 
 std::string_view chars_of(std::span<char> bytes) {
@@ -221,7 +221,7 @@ void Memory::finish_in_place(const Tid& tid, EditState& edit) {
 void Memory::log_redo(const Tid& tid, EditState& edit, size_t new_bytes) {
     MemoryTransaction& transaction = *edit.transaction;
     transaction.deferred_bytes += new_bytes;
-    if (transaction.deferred_bytes <= kDeferredBytesMax && !owner_.is_log_nearly_full() &&
+    if (transaction.deferred_bytes <= kDeferredEditBytesMax && !owner_.is_log_nearly_full() &&
         edit.work && edit.work->is_surely_active())
         return;
     transaction.last_record = append(tid, edit, transaction.take_deferred(), kRedoRecord);
@@ -540,6 +540,7 @@ HeldRegions::HeldRegions(RecoverableMemory& memory)
 std::vector<const OpenFile*> HeldRegions::files() const {
     const Regions& regions = memory_.regions_.value();
     std::vector<const OpenFile*> files;
+    files.reserve(regions.count());
     for (size_t index = 0; index < regions.count(); ++index) files.push_back(&regions.file(index));
     return files;
 }

@@ -8,10 +8,14 @@ add_library(cinnabar_tool STATIC
     verb_stream.cpp verb_truncate.cpp verb_atomic.cpp private_view.cpp view_changes.cpp
     folder_copy.cpp leftover_processes.cpp view_limits.cpp verb_export.cpp upper_layer.cpp
     view_choice.cpp jobs.cpp archive_state.cpp times.cpp verb_backup.cpp raft_output.cpp
+    program.cpp
     $<$<TARGET_EXISTS:cinnabar_bench_force>:results.cpp>
     $<$<TARGET_EXISTS:cinnabar_bench_force>:verb_bench.cpp>)
 # Each translation unit compiles most of CLI11 again.
 set_target_properties(cinnabar_tool PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
+if(CINNABAR_PROGRAM_ALONE)    # Outside the job pool of tools/try, this longest unit starts first.
+    set_property(TARGET cinnabar_tool PROPERTY JOB_POOL_COMPILE)
+endif()
 target_include_directories(cinnabar_tool PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}
                                          PRIVATE ${cinnabar_SOURCE_DIR}/engine)
 target_compile_definitions(cinnabar_tool PUBLIC
