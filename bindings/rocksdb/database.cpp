@@ -108,7 +108,9 @@ Exported export_without_current(const Path& pool, const Path& folder, Path wal_f
     std::map<uint64_t, Path> placeholders;
     for (const auto& [file, wal] : Placeholder::all_in(wal_folder)) placeholders[wal.id] = file;
     uint64_t number = unused_file_number(folder);
+    const bool is_older = source.is_older_than(wal_folder, owner.pool_id);
     for (const auto& [name, wal] : source.written_files(owner.pool_id)) {
+        if (is_older && !placeholders.contains(wal.id)) continue;  // It was flushed since.
         Path file = wal_folder / name;
         if (placeholders.contains(wal.id))
             file = placeholders[wal.id];

@@ -194,6 +194,7 @@ bool WalPool::has_writes_of(const Path& folder) {
 }
 
 bool WalPool::is_older_than(const Path& folder, uint64_t pool_id) {
+    if (corruption_) return false;  // Its true end is unknown.
     std::lock_guard lock(mutex_);
     return std::ranges::any_of(Placeholder::all_in(folder), [&](const auto& file) {
         const Placeholder& wal = file.second;

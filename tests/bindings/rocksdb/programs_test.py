@@ -227,7 +227,8 @@ class Advice(PluginTest):
         self.repair_as_advised()
         self.check_works("ab")
 
-    def test_a_copy_of_the_pool_from_earlier_in_a_run_that_crashed(self) -> None:
+    def crash_and_restore_an_earlier_pool(self) -> str:
+        """Returns the name of the newest WAL file in that pool. It has been flushed since."""
         shutil.rmtree("data")
         os.mkdir("data")
         with self.writer(5, 1) as writer:
@@ -243,9 +244,23 @@ class Advice(PluginTest):
             finally:
                 writer.kill()
         os.replace("old", "data/pool")
+        return copied.name
+
+    def test_a_copy_of_the_pool_from_earlier_in_a_run_that_crashed(self) -> None:
+        flushed = self.crash_and_restore_an_earlier_pool()
         self.repair_as_advised()
+        self.check_not_replayed(flushed)
+
+    def test_a_copy_of_the_pool_from_earlier_and_a_lost_current(self) -> None:
+        flushed = self.crash_and_restore_an_earlier_pool()
+        os.remove("data/db/CURRENT")
+        self.ok("export-rocksdb", "data/pool", "data/db", "--salvage")
+        self.ldb("repair")
+        self.check_not_replayed(flushed)
+
+    def check_not_replayed(self, flushed: str) -> None:
         replayed = [log.name for log in pathlib.Path("data/db/lost").glob("*.log")]
-        self.assertGreater(min(replayed), copied.name, "flushed writes were replayed again")
+        self.assertGreater(min(replayed), flushed, "flushed writes were replayed again")
         self.ldb("put", "z", "1")
         self.assertEqual(self.ldb("get", "0"), "a\n")
 
