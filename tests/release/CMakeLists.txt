@@ -1,4 +1,6 @@
 # This build beside the programs of earlier releases, which a first test builds.
+cinnabar_tests_start(cinnabar_program example_editor example_file_server example_window_server)
+
 if(NOT TARGET cinnabar_node_program OR NOT TARGET example_editor)
     return()
 endif()
@@ -12,7 +14,7 @@ function(release_tests VERSION)
     set(release ${CMAKE_CURRENT_BINARY_DIR}/${VERSION})
     set(environment PYTHONPATH=${cinnabar_SOURCE_DIR}/tests/cli RELEASED_BUILD=${release}/build
         CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program> DIRECT_NODE=$<TARGET_FILE:direct_node>
-        CINNABAR_EXAMPLES=$<TARGET_FILE_DIR:example_editor>)
+        CINNABAR_EXAMPLES=$<TARGET_FILE_DIR:example_editor> RELEASED_VERSION=${VERSION})
     set(build release.build.${VERSION})
     set(mixed release.mixed.${VERSION})
 
@@ -28,3 +30,4 @@ endfunction()
 
 release_tests(0.2.0 Mixed MixedWithEtcd)
 release_tests(0.3.0 Mixed MixedWithEtcd MixedOverTheDirectLink)
+release_tests(0.4.0 Mixed MixedWithEtcd MixedOverTheDirectLink)

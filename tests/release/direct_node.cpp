@@ -1,5 +1,5 @@
 // Two nodes on the direct link. Each has a durable counter, and a transaction increments both. This
-// file is also compiled against release 0.3.0.
+// file is also compiled against the releases from 0.3.0 on.
 //
 //   direct_node serve ADDRESS      serves until its input ends
 //   direct_node restored ADDRESS   the same, from a pool that is an old copy

@@ -1,7 +1,7 @@
 """Nodes of an earlier release and nodes of this build commit transactions together.
 
-The environment names the release's build folder in RELEASED_BUILD, and this build's direct_node.cpp
-in DIRECT_NODE."""
+The environment names the release in RELEASED_VERSION, its build folder in RELEASED_BUILD, and this
+build's direct_node.cpp in DIRECT_NODE."""
 import contextlib
 import os
 import shutil
@@ -18,6 +18,7 @@ RELEASED = {"program": os.environ["RELEASED_BUILD"] + "/tools/cli/cinnabar/cinna
             "examples": os.environ["RELEASED_BUILD"] + "/bindings/examples"}
 DIRECT_NODES = {"old": os.environ["RELEASED_BUILD"] + "/direct_node",
                 "new": os.environ["DIRECT_NODE"]}
+VERSION = os.environ["RELEASED_VERSION"]
 RED = {"ore": "red\n"}
 
 
@@ -111,7 +112,11 @@ class MixedOverTheDirectLink(NodesTest):
         self.kill(bank)
         shutil.copy("copy", "1.pool")
         self.bank("new", verb="restored")
-        self.assertEqual(self.transfer("old"), (0, "2 here, 1 there\n"))
+        code, said = self.transfer("old")
+        self.assertEqual(code, 0, said)
+        # From 0.4.0 on, the other node takes part in the check and raises the alarm too.
+        alarm = "" if VERSION == "0.3.0" else r"cinnabar: alarm: node 1 .* \(2\.1\.1\).*\n"
+        self.assertRegex(said, f"^{alarm}2 here, 1 there\n$")
         self.hears("bank", "node 2")
 
     def replace_both_while_in_doubt(self, bank_age, client_age):

@@ -1,4 +1,4 @@
-# make_release has release 0.3.0 include this, so that today's test programs link its libraries.
+# make_release has a release include this, so that today's test programs link its libraries.
 add_subdirectory(${CMAKE_CURRENT_LIST_DIR}/../dax/faults faults)
 
 add_executable(direct_node ${CMAKE_CURRENT_LIST_DIR}/direct_node.cpp)
