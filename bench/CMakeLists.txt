@@ -1,6 +1,9 @@
 # The benchmarks. All use cinnabar_bench_harness. cinnabar_bench_force is behind `cinnabar bench`,
 # whose main() also starts their workers. libpmemlog, liburing and SQLite may be missing.
 include(harness/page.cmake)
+if(CINNABAR_SANITIZE)    # Instrumented code is very slow to optimise.
+    add_compile_options(-O0 -U_FORTIFY_SOURCE)
+endif()
 
 add_library(cinnabar_bench_harness STATIC
     harness/child.cpp harness/clock.cpp harness/environment.cpp harness/page.cpp harness/place.cpp

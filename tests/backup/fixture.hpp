@@ -7,6 +7,7 @@
 
 #include "../log/fixture.hpp"
 #include "cinnabar/backup.hpp"
+#include "disk_path.hpp"
 
 namespace cinnabar::backup_test {
 
@@ -78,7 +79,10 @@ class BackupTest : public testing::Test {
     }
 
     Log& log() {
-        if (!log_) log_ = must(Log::open(pool_));
+        if (!log_) {
+            log_ = must(Log::open(pool_));
+            require_disk_path();
+        }
         return log_.value();
     }
     Stream stream() {
@@ -129,6 +133,7 @@ class BackupTest : public testing::Test {
     }
 
     fs::path top_, pool_, folder_, restored_;
+    const DiskPath disk_path_;
     std::optional<Log> log_;
     uint64_t next_number_ = 0;
     std::map<PointTime, Records> points_;

@@ -29,7 +29,7 @@ add_custom_command(OUTPUT built BYPRODUCTS test_go test_go_format first kv
 add_custom_target(go_tests ALL DEPENDS built)
 add_dependencies(go_tests cinnabar_c)
 
-set(environment CINNABAR_GO_EXAMPLES=${out})
+set(environment CINNABAR_GO_EXAMPLES=${out} CINNABAR_TEST_AS_DISK=1)
 if(TARGET cinnabar_program)
     list(APPEND environment CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>)
 endif()
@@ -37,7 +37,7 @@ add_test(NAME go.format COMMAND ${out}/test_go_format -test.v)
 # The name of each test function begins with one of these words.
 foreach(word Store Import Report Model Cluster Manual)
     string(TOLOWER ${word} name)
-    add_test(NAME go.${name} COMMAND ${out}/test_go -test.v -test.run ^Test${word}
-             WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
+    add_test(NAME go.${name} COMMAND env --chdir=${CMAKE_CURRENT_SOURCE_DIR}
+             ${out}/test_go -test.v -test.run ^Test${word})
     set_tests_properties(go.${name} PROPERTIES TIMEOUT 1200 ENVIRONMENT "${environment}")
 endforeach()

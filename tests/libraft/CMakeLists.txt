@@ -19,7 +19,8 @@ if(NOT TARGET libraft_member)    # The benchmarks are not built.
     target_link_libraries(libraft_member PRIVATE cinnabar::libraft cinnabar_flags)
 endif()
 set(scripts cluster)
-set(environment MEMBER=$<TARGET_FILE:libraft_member> LIBRAFT_VERSION=${LIBRAFT_raft_VERSION})
+set(environment MEMBER=$<TARGET_FILE:libraft_member> LIBRAFT_VERSION=${LIBRAFT_raft_VERSION}
+    CINNABAR_TEST_AS_DISK=1)
 if(TARGET cinnabar_program AND TARGET cinnabar_crash_directory AND NOT CINNABAR_SANITIZE)
     list(APPEND scripts power)
     list(APPEND environment CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>

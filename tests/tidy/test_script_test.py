@@ -81,6 +81,11 @@ class Selection(SmallProject):
         self.assertEqual(self.built(), [])
         self.assertIn("only with --full", self.run_script(1, "release"))
 
+    def test_a_test_that_no_module_would_run_is_an_error(self):
+        (self.root / "tests/commit/CMakeLists.txt").write_text(
+            "add_test(NAME stray COMMAND true WORKING_DIRECTORY /)\n")
+        self.assertIn("stray\nno module has these tests", self.run_script(1, "node"))
+
     def test_a_part_or_a_module_runs_its_whole_searches_alone(self):
         self.run_script(0, "--full", "guest-xfs", "node")
         self.assertEqual(self.ran(), ["dax.xfs.a:1", "node.a:1"])
