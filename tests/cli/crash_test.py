@@ -98,15 +98,20 @@ class CrashLog(ProgramTest):
         text = self.ok("crash", "log", "--scenario", "closing", "--break", "close_store_swapped")
         self.assertIn(b"close_store_swapped is not a defect: the storing thread", text)
 
-    def interrupted(self, by, seconds, *words, everybody=False, file=None):
+    def interrupted(self, by, seconds, *words, everybody=False, file=None, runs=None):
         """What is printed, and said, of a run that a signal ends: after so many seconds, or sooner,
-        as soon as that file is there."""
+        as soon as that file is there or so many runs have ended."""
         with subprocess.Popen([PROGRAM, "crash", "log", *words], stdout=subprocess.PIPE,
                               stderr=subprocess.PIPE, start_new_session=True) as running:
             end = time.monotonic() + seconds
+            seen = set()
             while time.monotonic() < end and not (file and os.path.exists(file)):
                 time.sleep(0.01)
-            children = self.children_of(running.pid)
+                alive = self.children_of(running.pid)
+                seen.update(alive)
+                if runs and len(seen) - len(alive) >= runs:
+                    break
+            children = sorted(seen.union(self.children_of(running.pid)))
             begin = time.monotonic()
             (os.killpg if everybody else os.kill)(running.pid, by)
             out, said = running.communicate(timeout=60)
@@ -128,11 +133,8 @@ class CrashLog(ProgramTest):
         """It tells what was found until then. A terminal signals its processes too."""
         for by, everybody in ((signal.SIGINT, True), (signal.SIGTERM, False),
                               (signal.SIGHUP, False)):
-            for seconds in (2, 8, 32):  # until the first run has ended
-                out, _ = self.interrupted(by, seconds, "--json", everybody=everybody)
-                done = json.loads(out)
-                if done["runs"] > 0:
-                    break
+            out, _ = self.interrupted(by, 60, "--json", everybody=everybody, runs=2)
+            done = json.loads(out)
             self.assertIs(done["interrupted"], True)
             self.assertGreater(done["images"], 1000)
             self.assertEqual((done["violations"], done["false_alarms"]), (0, 0))
