@@ -122,14 +122,14 @@ class Nodes final : public Contender {
         for (uint32_t count = 0; count < transfers; ++count) {
             set_key(value, client, count);
             Transaction transfer = rpc_->node().begin();
-            const auto write = [&](auto done) {
+            const auto write = [&](const auto& done) {
                 return values_.put_async(transfer.tid(), value, done);
             };
-            const auto call = [&](auto done) {
+            const auto call = [&](const auto& done) {
                 const Attachment attached(transfer.tid());
                 return rpc_->call_async(address_, "put in the loop", value, done);
             };
-            const auto commit = [&](auto done) { return transfer.commit_async(done); };
+            const auto commit = [&](const auto& done) { return transfer.commit_async(done); };
             value_or_exit(co_await asio_node::result_of<void>(write));
             value_or_exit(co_await asio_node::result_of<std::string>(call));
             value_or_exit(co_await asio_node::result_of<void>(commit));

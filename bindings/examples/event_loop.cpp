@@ -27,7 +27,7 @@ const char* const kShop = "ipc://shop.socket";
 // NOLINTBEGIN(clang-analyzer-core.CallAndMessage): it does not construct a coroutine's promise.
 Async<std::string> sell(Tickets& sold, RpcResponder call) {
     const std::string seat(call.payload());
-    const auto write = [&](auto done) {
+    const auto write = [&](const auto& done) {
         return call.within([&] { return sold.write_async(call.tid(), seat, {seat}, done); });
     };
     const Result<void> written = co_await result_of<void>(write);
@@ -36,14 +36,14 @@ Async<std::string> sell(Tickets& sold, RpcResponder call) {
 
 asio::awaitable<void> order(RpcNode& rpc, Tickets& own, std::string seat) {
     Transaction purchase = rpc.node().begin();
-    const auto write = [&](auto done) {
+    const auto write = [&](const auto& done) {
         return own.write_async(purchase.tid(), seat, {seat}, done);
     };
-    const auto call = [&](auto done) {
+    const auto call = [&](const auto& done) {
         const Attachment attached(purchase.tid());  // Do not keep one over a co_await.
         return rpc.call_async(kShop, "sell", seat, done);
     };
-    const auto commit = [&](auto done) { return purchase.commit_async(done); };
+    const auto commit = [&](const auto& done) { return purchase.commit_async(done); };
     value_or_exit(co_await result_of<void>(write));
     value_or_exit(co_await result_of<std::string>(call));
     value_or_exit(co_await result_of<void>(commit));

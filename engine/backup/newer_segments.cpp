@@ -60,7 +60,7 @@ std::optional<std::string> continue_survey(const log::Archive& archive, const po
                                            const BulkRunner& runner, log::PoolSurvey& survey) {
     const std::string by_hand =
         ". To add them nevertheless: cinnabar restore NEW " + quoted(archive.folder()) + " NEWER";
-    const std::string of_several = "the streams would not end at one moment" + by_hand;
+    std::string of_several = "the streams would not end at one moment" + by_hand;
     if (survey.streams.size() > 1) return of_several;
     const auto continued = [&](std::optional<Lsn> until) {
         log::PoolSurvey longer = survey;

@@ -40,6 +40,7 @@ namespace {
 
 std::vector<Entry> entries(size_t count, raft_term term = 1, size_t bytes = 5) {
     std::vector<Entry> result;
+    result.reserve(count);
     for (size_t i = 0; i < count; ++i) result.push_back({term, std::string(bytes, char('a' + i))});
     return result;
 }

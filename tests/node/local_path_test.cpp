@@ -38,6 +38,7 @@ class Actor final : public Service {
 
     void write_checkpoint() {
         std::vector<Tid> open;
+        open.reserve(pending.size());
         for (const auto& [tid, text] : pending) open.push_back(tid);
         must(checkpoint(bytes_of(state), open));
     }

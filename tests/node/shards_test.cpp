@@ -45,6 +45,7 @@ TEST(TidAllocator, TidsAreUniqueWithMoreThreadsThanLanes) {
     node::TidAllocator tids({{1}, 1});
     std::vector<uint64_t> all(kThreads * kEach);
     std::vector<std::jthread> threads;
+    threads.reserve(kThreads);
     for (size_t thread = 0; thread < kThreads; ++thread)
         threads.emplace_back([&, thread] {
             for (size_t i = 0; i < kEach; ++i) all[thread * kEach + i] = tids.next().sequence;

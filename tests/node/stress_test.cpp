@@ -134,6 +134,7 @@ TEST_P(Stress, ARestartFindsWhatConcurrentThreadsWereTold) {
     std::cout << "seed " << seed << "\n";
     auto manager = must(node::open_manager(path_, node_options({&left_, &right_})));
     std::vector<Worker> workers;
+    workers.reserve(kWorkers);
     for (uint32_t i = 0; i < kWorkers; ++i)
         workers.emplace_back(*manager, left_, right_, i, seed * kWorkers + i);
     std::vector<std::jthread> threads;

@@ -16,7 +16,8 @@ STAND_INS = {
     "id": 'echo "$USER_NUMBER"',
     "sudo": '[ -n "$SUDO" ] && USER_NUMBER=0 "$@"',
     "apt-get": '[[ $USER_NUMBER = 0 && " $* " != *" $BROKEN "* ]] && echo "$*" >> "$SAID"',
-    "apt-cache": 'for name in "${@:2}"; do [[ $name == @($UNKNOWN|libpmemobj-cpp-dev) ]] ||\n'
+    "apt-cache": '[ "$1" != pkgnames ] || { printf "clang-tidy-%s\\n" 9 22 14; exit; }\n'
+                 'for name in "${@:2}"; do [[ $name == @($UNKNOWN|libpmemobj-cpp-dev) ]] ||\n'
                  'printf "%s:\\n  Candidate: 1\\n" "$name"; done',
     "service": 'echo "service $*" >> "$SAID"',
     "update-rc.d": 'echo "update-rc.d $*" >> "$SAID"',
@@ -24,7 +25,7 @@ STAND_INS = {
     "etcd": "",
 }
 # No other program of this machine can be reached.
-REAL = "awk", "dirname", "env", "grep", "sed", "true", "wc"
+REAL = "awk", "dirname", "env", "grep", "nproc", "sed", "true", "wc"
 
 
 class Setup(unittest.TestCase):
@@ -79,6 +80,13 @@ class Setup(unittest.TestCase):
         installed = self.run_tool(0, "tools/setup", root=True,
                                   missing="cmake libgtest-dev qemu-system-x86 cpio")[1]
         self.assertEqual(installed, ["cmake", "libgtest-dev", "qemu-system-x86", "cpio"])
+
+    def test_the_newest_clang_tidy_is_installed(self):
+        missing = "clang-tidy-9 clang-tidy-14 clang-tidy-22"
+        self.assertEqual(self.run_tool(0, "tools/setup", root=True, missing=missing)[1],
+                         ["clang-tidy-22", "libclang-rt-22-dev"])
+        self.assertIn("cannot install clang-tidy-22",
+                      self.run_tool(0, "tools/setup", root=False, missing=missing)[0])
 
     def test_building_needs_no_tests(self):
         missing = "cmake libgtest-dev qemu-system-x86 liburing-dev"

@@ -1,6 +1,7 @@
 """Runs tools/lint in a small project of its own: each linter is applied to the right files."""
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
@@ -19,8 +20,8 @@ UNTYPED = "def same(value):\n    return value\n"
 
 
 def failed(done):
-    return {line.removeprefix("FAILED: ") for line in done.stdout.splitlines()
-            if line.startswith("FAILED: ")}
+    return {re.sub(r"(?<=clang-tidy)-\d+", "", line.removeprefix("FAILED: "))
+            for line in done.stdout.splitlines() if line.startswith("FAILED: ")}
 
 
 class Lint(unittest.TestCase):
@@ -67,10 +68,15 @@ class Lint(unittest.TestCase):
         self.assertEqual(self.lint().stdout,
                          "lint: 3 checks, 0 with findings, 0 remembered as clean\n")
         for name, text in (("engine/alone.hpp", NULL_AS_ZERO),
-                           ("engine/batched_b.cpp", "int f() { int* p = nullptr; return *p; }\n"),
                            ("engine/batched_b.cpp", "namespace n { int f(); }\nusing n::f;\n")):
             self.write({**clean, name: text})
             self.assertEqual(failed(self.lint()), {f"clang-tidy {name}"}, text)
+
+    def test_the_analyser_runs_alone_and_only_on_request(self):
+        self.write({"engine/batched_a.cpp": NULL_AS_ZERO,
+                    "engine/batched_b.cpp": "int f() { int* p = nullptr; return *p; }\n"})
+        self.assertEqual(failed(self.lint()), {"clang-tidy engine/batched_a.cpp"})
+        self.assertEqual(failed(self.lint("--analyser")), {"clang-tidy engine/batched_b.cpp"})
 
     def test_a_clean_result_is_remembered_until_something_that_it_depends_on_changes(self):
         clean = {name: (self.root / name).read_text()

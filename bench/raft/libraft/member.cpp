@@ -95,7 +95,8 @@ int take_snapshot(raft_fsm*, raft_buffer** buffers, unsigned* count) {
 // The last word is padding, because libraft does not send an empty snapshot.
 int restore(raft_fsm*, raft_buffer* buffer) {
     const auto* const values = static_cast<const uint64_t*>(buffer->base);
-    member.applied.assign(values, values + buffer->len / sizeof(uint64_t) - 1);
+    const size_t count = buffer->len / sizeof(uint64_t);
+    member.applied.assign(values, values + count - 1);
     raft_free(buffer->base);
     return 0;
 }

@@ -225,6 +225,7 @@ bool MappedModel::was_promised_before(uint64_t promise,
 
 std::vector<Remark> MappedModel::remarks() const {
     std::vector<Remark> all;
+    all.reserve(remarks_.size());
     for (const auto& [rule, times] : remarks_)
         all.push_back({std::string(rule.first), text_of(rule.second), times});
     const auto add = [&](const char* rule, const std::map<Site, uint64_t>& places) {

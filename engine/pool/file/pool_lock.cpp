@@ -147,7 +147,7 @@ Result<os::File> PoolLock::open_for_mapping() {
     const os::ForkBarrier barrier;
     mapped_ = Descriptor::open(path_, O_RDWR | O_NONBLOCK);
     if (!mapped_.valid()) return os::failed_to("open", path_);
-    const os::File opened(mapped_.get(), path_);
+    os::File opened(mapped_.get(), path_);
     if (os::is_same_file(opened.status(), file().status())) return opened;
     return fail(Errc::io, quoted(path_) + " was replaced while it was being opened; try again");
 }

@@ -79,7 +79,7 @@ static void an_error_has_the_programs_code(Outcome* outcome) {
 
 static void a_call_is_cancelled_by_its_context(Outcome* outcome) {
     cnb_responder* responder = call(kNoTid, outcome);
-    EXPECT(cnb_node_cancel(client, &responder) == CNB_END);
+    EXPECT(cnb_node_cancel(client, (void*)&responder) == CNB_END);
     OK(cnb_node_cancel(client, outcome));
     EXPECT(await(outcome) == CNB_E_CANCELLED);
     for (uint32_t is_gone = 0; !is_gone; usleep(1000))

@@ -25,7 +25,7 @@ static void post(void* semaphore) {
 
 // The payload says how the handler ends, after it has joined the transaction.
 static int32_t work(void* context, cnb_request* request, cnb_tid tid, cnb_bytes payload) {
-    EXPECT(context == &ledger);
+    EXPECT(context == (void*)&ledger);
     cnb_work* joined = NULL;
     uint64_t caller = 0;
     OK(cnb_participant_enter(ledger, tid, &joined));
@@ -68,7 +68,7 @@ static void open_nodes(void) {
     FAILS(INVALID_ARGUMENT, cnb_rpc_open("server.pool", &own, &rpc, &server));
     rpc.flags = CNB_RPC_PLAIN_TEXT;
     OK(cnb_rpc_open("server.pool", &own, &rpc, &server));
-    OK(cnb_rpc_handle(server, "work", work, &ledger));
+    OK(cnb_rpc_handle(server, "work", work, (void*)&ledger));
     OK(cnb_rpc_handle(server, "hold", hold, "."));
     OK(cnb_rpc_handle(server, "block", block, NULL));
     FAILS(ALREADY_EXISTS, cnb_rpc_handle(server, "block", block, NULL));

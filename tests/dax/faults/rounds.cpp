@@ -180,7 +180,8 @@ class Rounds {
             Log log = must(Log::open(kPool, options));
             std::vector<Reader> readers;
             for (const StreamInfo& info : log.streams())
-                if (auto reader = log.stream(info.name).and_then([](auto s) { return s.read(); }))
+                if (auto reader =
+                        log.stream(info.name).and_then([](const auto& s) { return s.read(); }))
                     readers.push_back(std::move(*reader));
             for (shared_->reader_is_ready = true;; std::this_thread::sleep_for(milliseconds(20))) {
                 for (Reader& reader : readers)

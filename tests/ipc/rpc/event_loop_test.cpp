@@ -261,10 +261,11 @@ TEST_P(EventLoops, AQueuedCallOfAnAbortedTransactionIsNotSent) {
 
 TEST_P(EventLoops, PendingCallsHaveALimitAndHoldNoThread) {
     std::vector<PendingWait> waits;
+    waits.reserve(kWaitsMax);
     for (size_t count = 0; count < kWaitsMax; ++count) waits.push_back(call_later());
     EXPECT_LT(threads_of_process(), 100U);
     const auto one_more = [&] {
-        return client_->rpc->call_async(server_->address, "later", "", [](auto) {});
+        return client_->rpc->call_async(server_->address, "later", "", [](const auto&) {});
     };
     EXPECT_EQ(code_of(one_more()), Errc::over_limit);
     waits.back().cancel();
@@ -280,8 +281,9 @@ TEST_P(EventLoops, QueuedRequestsHaveALimitInBytes) {
     fill_window();
     const std::string payload(size_t{60} << 20, 'x');
     for (int count = 0; count < 4; ++count) call_later({}, {}, payload);
-    EXPECT_EQ(code_of(client_->rpc->call_async(server_->address, "later", payload, [](auto) {})),
-              Errc::over_limit);
+    EXPECT_EQ(
+        code_of(client_->rpc->call_async(server_->address, "later", payload, [](const auto&) {})),
+        Errc::over_limit);
 }
 
 TEST_P(EventLoops, ACompletionMayBlockOrThrow) {
@@ -289,7 +291,7 @@ TEST_P(EventLoops, ACompletionMayBlockOrThrow) {
         server_->rpc->handle("echo", [](const RpcRequest& in) { return std::string(in.payload); }));
     RpcNode& rpc = *client_->rpc;
     for (int count = 0; count < 300; ++count)
-        must(rpc.call_async(server_->address, "echo", "", [&, done = replies_.add()](auto) {
+        must(rpc.call_async(server_->address, "echo", "", [&, done = replies_.add()](const auto&) {
             Transaction change = rpc.node().begin(kLong);
             const Attachment attached(change.tid());
             auto reply = rpc.call(server_->address, "echo", "inner");
@@ -297,7 +299,7 @@ TEST_P(EventLoops, ACompletionMayBlockOrThrow) {
         }));
     for (size_t count = 0; count < 300; ++count) EXPECT_EQ(must(replies_.at(count)), "inner");
     must(rpc.call_async(server_->address, "echo", "",
-                        [](auto) { throw std::runtime_error("ouch"); }));
+                        [](const auto&) { throw std::runtime_error("ouch"); }));
     EXPECT_TRUE(
         soon([&] { return log_test::contains(client_->alarms(), "a completion threw: ouch"); }));
     EXPECT_EQ(code_of(rpc.call_async(server_->address, "echo", "", nullptr)),
@@ -331,7 +333,8 @@ TEST_P(EventLoops, EachCallIsReportedOnceWhenCancellationsRaceWithRepliesAndTheC
 TEST_P(EventLoops, APeerIsAddedAwaitedAndRemoved) {
     RpcNode& rpc = *client_->rpc;
     const std::string address = address_of(3);
-    EXPECT_EQ(code_of(rpc.wait_for_async(address, kLong, [](auto) {})), Errc::invalid_argument);
+    EXPECT_EQ(code_of(rpc.wait_for_async(address, kLong, [](const auto&) {})),
+              Errc::invalid_argument);
     EXPECT_EQ(code_of(rpc.add_peer("tcp://192.0.2.1:1")), Errc::invalid_argument);
     must(rpc.add_peer(address));
     EXPECT_EQ(code_of(rpc.add_peer(address)), Errc::already_exists);

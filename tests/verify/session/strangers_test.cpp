@@ -71,7 +71,7 @@ class Strangers : public Stage {
         std::optional<Packet> receive(microseconds time = kCallTimeout) {
             if (heard_.empty()) test_.settle(time);
             if (heard_.empty()) return {};
-            const Packet first = heard_.front();
+            Packet first = heard_.front();
             heard_.pop_front();
             return first;
         }

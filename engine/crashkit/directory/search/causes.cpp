@@ -15,7 +15,7 @@ namespace {
 
 // A hexadecimal word of four letters or more is one number.
 std::string with_numbers_hidden(const std::string& text) {
-    constexpr const char* kDigits = "0123456789";
+    static constexpr const char* kDigits = "0123456789";
     return replace_words(text, [&](std::string word) {
         if (word.size() >= 4 && word.find_first_of(kDigits) != word.npos &&
             word.find_first_not_of("0123456789abcdefABCDEFx") == word.npos)

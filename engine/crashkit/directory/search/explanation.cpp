@@ -182,7 +182,7 @@ std::optional<std::string> Explainer::broken_promise(const CrashPoint& point, Ti
          end > timeline_.printed_by(after) && promises < kPromisesMax;) {
         const size_t begin = end < 2 ? 0 : printed.rfind('\n', end - 2) + 1;
         const std::string line = printed.substr(begin, end - begin);
-        const std::string promise = subject_.meaning_of(line.substr(0, line.find('\n'))).promise;
+        std::string promise = subject_.meaning_of(line.substr(0, line.find('\n'))).promise;
         end = begin;
         if (promise.empty()) continue;
         ++promises;
