@@ -77,7 +77,7 @@ class Selection(SmallProject):
         self.assertEqual(self.ran(), ["cli.a:"])
 
     def test_a_run_without_tests_fails_with_advice(self):
-        self.assertIn("The modules are: bindings cli commit crashkit", self.run_script(1, "node", "nod"))
+        self.assertIn("The modules are: bindings cli commit", self.run_script(1, "node", "nod"))
         self.assertEqual(self.built(), [])
         self.assertIn("only with --full", self.run_script(1, "release"))
 
