@@ -19,8 +19,6 @@ CHECK = f"""f() {{ saved=$(sed -n 's/^saved //p' | tail -n 1)
 
 
 class OwnBackups(DirectoryRun):
-    parent_folder = "/var/tmp" if FULL else "/dev/shm"
-
     def setUp(self):
         """Each state of the pool has released the records of the one before."""
         super().setUp()

@@ -32,8 +32,6 @@ CHECK = """f() { cat > "$1/said"; pool=$1/%(name)s
 
 
 class OwnPools(DirectoryRun):
-    parent_folder = "/var/tmp" if FULL else "/dev/shm"
-
     def setUp(self):
         super().setUp()
         take_disk_path(self, self.top)

@@ -19,7 +19,6 @@ CHECK_SQLITE = """f() { n=$(wc -l); said=$(sqlite3 "$1/db" "pragma integrity_che
 
 
 class RealPrograms(DirectoryRun):
-    parent_folder = "/var/tmp" if FULL else "/dev/shm"
     may_print_last = False
 
     def verdict(self, code, workload, check, *options, **how):

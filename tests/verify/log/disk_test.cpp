@@ -172,8 +172,7 @@ class Writer {
 class Disk : public testing::Test {
   protected:
     void SetUp() override {
-        std::string name =
-            fs::path(is_full_suite() ? "/var/tmp" : "/dev/shm") / "cinnabar-disk-test.XXXXXX";
+        std::string name = fs::temp_directory_path() / "cinnabar-disk-test.XXXXXX";
         ASSERT_NE(::mkdtemp(name.data()), nullptr);
         root_ = name;
         fs::create_directory(root_ / "live");
