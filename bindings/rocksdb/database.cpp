@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "cinnabar/copy.hpp"
+#include "manifest.hpp"
 
 namespace cinnabar::rocks {
 
@@ -109,8 +110,9 @@ Exported export_without_current(const Path& pool, const Path& folder, Path wal_f
     for (const auto& [file, wal] : Placeholder::all_in(wal_folder)) placeholders[wal.id] = file;
     uint64_t number = unused_file_number(folder);
     const bool is_older = source.is_older_than(wal_folder, owner.pool_id);
+    const FlushedWals flushed(folder);
     for (const auto& [name, wal] : source.written_files(owner.pool_id)) {
-        if (is_older && !placeholders.contains(wal.id)) continue;  // It was flushed since.
+        if ((is_older || flushed.contains(name)) && !placeholders.contains(wal.id)) continue;
         Path file = wal_folder / name;
         if (placeholders.contains(wal.id))
             file = placeholders[wal.id];
@@ -234,6 +236,21 @@ void Database::release_wal(const Path& file, const Placeholder& wal) {
         return;
     sync_folder(folder_of(file));  // Rule 3.
     pool_->release([&](uint64_t id) { return id == wal.id; });
+}
+
+void Database::set_flushed_wals_aside() {
+    std::unique_lock lock(mutex_);
+    const std::optional<Path> folder = wal_folder_of(owner_, pool_path_, folder_);
+    lock.unlock();
+    if (!folder) return;
+    const FlushedWals flushed(folder_);
+    for (const auto& [file, wal] : Placeholder::all_in(*folder)) {
+        if (!flushed.contains(file) || !attempt([&, old = wal] { pool_->size_of(old); })) continue;
+        fs::create_directory(*folder / "lost");
+        copy_out(*pool_, wal, file, *folder / "lost" / file.filename());
+        fs::remove(file);
+        release_wal(file, wal);
+    }
 }
 
 void Database::close() {

@@ -28,6 +28,8 @@ class Database {
     std::optional<Placeholder> create_wal(const Path& file);
     // The caller has removed the placeholder.
     void release_wal(const Path& file, const Placeholder& wal);
+    // Moves the WAL files that a repair must not replay to the folder `lost`, as plain files.
+    void set_flushed_wals_aside();
     // Changes the token, so that a copy of the pool from this run is refused.
     void close();
     // CURRENT is about to be deleted. The placeholders become ordinary files, which a restore may

@@ -110,6 +110,9 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
                 if (is_repair) begin_repair(*refusal);
                 refused_.check(from);
             }
+            if (is_repair && Path(from).filename().native().starts_with("MANIFEST-"))
+                if (const auto open = database(); open && is_same(open->folder(), folder_of(from)))
+                    open->set_flushed_wals_aside();
             // Some tools of RocksDB replace CURRENT without the database's lock.
             if (auto current = marked_current(to)) {
                 current->original = CurrentFile::read(from).original;

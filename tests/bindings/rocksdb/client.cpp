@@ -4,9 +4,11 @@
 //   client check FOLDER                                finds the numbers of its standard input
 //   client check-stock FOLDER                          the same, without the plugin if that opens
 //   client destroy FOLDER                              deletes the database
+//   client overwrite FOLDER                            copies the pool to FOLDER/old, and goes on
 #include <rocksdb/convenience.h>
 #include <rocksdb/db.h>
 
+#include <filesystem>
 #include <iostream>
 
 namespace {
@@ -39,6 +41,22 @@ size_t count_keys(rocksdb::DB& database) {
     return count;
 }
 
+// The copy has a = 0 and a key that is deleted later. The database ends with a = 1. The MANIFEST
+// repeats the long key, so its edits span several blocks.
+void copy_pool_and_overwrite(rocksdb::DB& database, const std::string& folder) {
+    const std::string deleted(40'000, 'd');
+    rocksdb::WriteOptions synced;
+    synced.sync = true;
+    require(database.Put(synced, "a", "0"));
+    require(database.Put(synced, deleted, "0"));
+    std::filesystem::copy_file(folder + "/pool", folder + "/old");
+    require(database.Flush({}));
+    require(database.Put(synced, "a", "1"));
+    require(database.Delete(synced, deleted));
+    require(database.CompactRange({}, nullptr, nullptr));
+    std::_Exit(0);
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -61,6 +79,7 @@ int main(int argc, char** argv) {
         require(rocksdb::DB::Open(options, folder + "/db", &opened));
     }
     const std::unique_ptr<rocksdb::DB> database(opened);
+    if (verb == "overwrite") copy_pool_and_overwrite(*database, folder);
     const size_t present = count_keys(*database);
     if (verb != "write") {
         for (size_t number = 0; std::cin >> number;)

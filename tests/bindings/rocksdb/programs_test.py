@@ -258,6 +258,33 @@ class Advice(PluginTest):
         self.ldb("repair")
         self.check_not_replayed(flushed)
 
+    def overwrite_and_keep_only_an_earlier_pool(self) -> None:
+        """Afterwards the table files have the new values, and the pool has the old ones."""
+        self.call(*PLUGIN, CLIENT, "overwrite", "data")
+        os.replace("data/old", "data/pool")
+        for log in pathlib.Path("data/db").glob("*.log"):
+            log.unlink()
+
+    def test_an_earlier_pool_and_lost_logs_bring_back_no_old_value(self) -> None:
+        self.overwrite_and_keep_only_an_earlier_pool()
+        self.ldb("repair")
+        self.check_works("ab")
+
+    def test_an_earlier_pool_and_a_corrupt_manifest_bring_back_no_old_value(self) -> None:
+        self.overwrite_and_keep_only_an_earlier_pool()
+        with max(pathlib.Path("data/db").glob("MANIFEST-*")).open("r+b") as manifest:
+            manifest.write(b"corrupt")
+        self.assertIn("Corruption", self.ldb("put", "x", "1", code=1))
+        self.ldb("repair")
+        self.check_works("ab")
+
+    def test_an_earlier_pool_and_a_lost_current_bring_back_no_old_value(self) -> None:
+        self.overwrite_and_keep_only_an_earlier_pool()
+        os.remove("data/db/CURRENT")
+        self.ok("export-rocksdb", "data/pool", "data/db", "--salvage")
+        self.ldb("repair")
+        self.check_works("ab")
+
     def check_not_replayed(self, flushed: str) -> None:
         replayed = [log.name for log in pathlib.Path("data/db/lost").glob("*.log")]
         self.assertGreater(min(replayed), flushed, "flushed writes were replayed again")

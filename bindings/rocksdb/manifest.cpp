@@ -1,0 +1,116 @@
+// A MANIFEST has blocks of 32 KiB, which hold fragments of version edits. A fragment has a masked
+// CRC32C, a 16-bit length, a type and its bytes. An edit is a list of tagged fields, in which the
+// number of the first live WAL file comes before the lists of table files.
+#include "manifest.hpp"
+
+#include <algorithm>
+#include <bit>
+#include <cstdlib>
+#include <cstring>
+#include <string_view>
+
+#include "base/crc32c.hpp"
+
+namespace cinnabar::rocks {
+
+namespace {
+
+constexpr size_t kBlockBytes = 32 << 10;
+
+struct Fragment {
+    enum class Type : uint8_t { whole = 1, first, middle, last };
+    static constexpr size_t kHeaderBytes = 7;
+
+    Type type = Type::whole;
+    std::string_view bytes;
+};
+
+enum class Tag : uint64_t {
+    comparator = 1,
+    log_number = 2,
+    next_file_number = 3,
+    previous_log_number = 9,
+    min_log_number_to_keep = 10,
+    max_column_family = 203,
+    database_id = 8193,
+};
+
+// Returns 0 if the number is incomplete.
+uint64_t take_varint(std::string_view& bytes) {
+    uint64_t number = 0;
+    for (unsigned shift = 0; shift < 64 && !bytes.empty(); shift += 7) {
+        const auto byte = static_cast<uint8_t>(bytes.front());
+        bytes.remove_prefix(1);
+        number |= uint64_t{byte & 0x7FU} << shift;
+        if (byte < 0x80) return number;
+    }
+    return 0;
+}
+
+uint64_t first_live_in_edit(std::string_view edit) {
+    for (;;) {
+        const Tag tag{take_varint(edit)};
+        const uint64_t value = take_varint(edit);
+        switch (tag) {
+            case Tag::min_log_number_to_keep: return value;
+            case Tag::comparator:
+            case Tag::database_id: edit.remove_prefix(std::min(value, edit.size())); break;
+            case Tag::log_number:
+            case Tag::next_file_number:
+            case Tag::previous_log_number:
+            case Tag::max_column_family: break;
+            default: return 0;
+        }
+    }
+}
+
+// Returns nothing at the end of the block, and at a corrupt fragment.
+std::optional<Fragment> take_fragment(std::string_view& block) {
+    constexpr uint32_t kMask = 0xA282EAD8;
+    if (block.size() < Fragment::kHeaderBytes) return {};
+    uint32_t stored = 0;
+    uint16_t length = 0;
+    std::memcpy(&stored, block.data(), sizeof stored);
+    std::memcpy(&length, block.data() + sizeof stored, sizeof length);
+    if (block.size() < Fragment::kHeaderBytes + length) return {};
+    const std::string_view checked = block.substr(Fragment::kHeaderBytes - 1, size_t{1} + length);
+    if (std::rotr(~crc32c(~0U, checked.data(), checked.size()), 15) + kMask != stored) return {};
+    block.remove_prefix(Fragment::kHeaderBytes + length);
+    return Fragment{static_cast<Fragment::Type>(checked.front()), checked.substr(1)};
+}
+
+uint64_t first_live_in_manifest(const Path& manifest) {
+    using Type = Fragment::Type;
+    const StdioFile file(std::fopen(manifest.c_str(), "re"), std::fclose);
+    std::string buffer(kBlockBytes, '\0');
+    std::optional<std::string> edit;  // It is absent if an earlier fragment was corrupt.
+    uint64_t first_live = 0;
+    while (file && std::feof(file.get()) == 0 && std::ferror(file.get()) == 0) {
+        const size_t length = std::fread(buffer.data(), 1, buffer.size(), file.get());
+        std::string_view block(buffer.data(), length);
+        while (const auto fragment = take_fragment(block)) {
+            if (fragment->type == Type::whole || fragment->type == Type::first) edit.emplace();
+            if (!edit) continue;
+            *edit += fragment->bytes;
+            if (fragment->type == Type::whole || fragment->type == Type::last)
+                first_live = std::max(first_live, first_live_in_edit(*edit));
+        }
+        if (block.size() >= Fragment::kHeaderBytes) edit.reset();
+    }
+    return first_live;
+}
+
+}  // namespace
+
+FlushedWals::FlushedWals(const Path& database) {
+    for (const Path& file : std::filesystem::directory_iterator(database))
+        if (file.filename().native().starts_with("MANIFEST-"))
+            first_live_ = std::max(first_live_, first_live_in_manifest(file));
+}
+
+bool FlushedWals::contains(const Path& wal) const {
+    const uint64_t number = std::strtoull(wal.filename().c_str(), nullptr, 10);
+    return number != 0 && number < first_live_;
+}
+
+}  // namespace cinnabar::rocks
