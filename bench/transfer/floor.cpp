@@ -133,8 +133,9 @@ std::array<int, 2> connected_sockets() {
         .sin_family = AF_INET, .sin_port = 0, .sin_addr = {htonl(INADDR_LOOPBACK)}, .sin_zero = {}};
     auto* const name = reinterpret_cast<sockaddr*>(&address);
     socklen_t length = sizeof address;
-    if (::bind(listener, name, length) != 0 || ::listen(listener, 1) != 0 ||
-        ::getsockname(listener, name, &length) != 0 || ::connect(near, name, length) != 0)
+    if (listener < 0 || near < 0 || ::bind(listener, name, length) != 0 ||
+        ::listen(listener, 1) != 0 || ::getsockname(listener, name, &length) != 0 ||
+        ::connect(near, name, length) != 0)
         value_or_exit(Result<void>(fail(Errc::io, "cannot connect over the loopback interface")));
     const std::array sockets = {near, ::accept(listener, nullptr, nullptr)};
     ::close(listener);

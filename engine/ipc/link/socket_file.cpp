@@ -17,6 +17,7 @@ bool clear_socket_path(const std::string& path) {
     sockaddr_un name = {.sun_family = AF_UNIX, .sun_path = {}};
     path.copy(name.sun_path, sizeof name.sun_path - 1);
     const os::Descriptor probe(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+    if (probe.get() < 0) return false;
     if (::connect(probe.get(), reinterpret_cast<sockaddr*>(&name), sizeof name) == 0 ||
         errno != ECONNREFUSED)
         return false;

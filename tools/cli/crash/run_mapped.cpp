@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cstdio>
 #include <filesystem>
 #include <fstream>
 #include <memory>
@@ -169,13 +170,17 @@ class CommandTest {
 // Returns how the workload has ended, if not well.
 Result<std::string> record_workload(const RunRequest& request) {
     const Notes notes = request.notes();
-    auto ending = record({.become =
-                              [&] {
-                                  const int output = ::open(notes.path_of(kOutputNote).c_str(),
-                                                            O_WRONLY | O_APPEND | O_CLOEXEC);
-                                  ::dup2(output, STDOUT_FILENO);
-                                  execute(request.workload);
-                              },
+    const auto become = [&] {
+        const int output =
+            ::open(notes.path_of(kOutputNote).c_str(), O_WRONLY | O_APPEND | O_CLOEXEC);
+        // Without its output, no acknowledgement would be checked.
+        if (output < 0 || ::dup2(output, STDOUT_FILENO) < 0) {
+            std::perror("cinnabar: cannot record the workload's output");
+            ::_exit(126);
+        }
+        execute(request.workload);
+    };
+    auto ending = record({.become = become,
                           .file = request.file,
                           .notes = notes,
                           .sector_bytes = request.options.sector_bytes,
