@@ -7,6 +7,7 @@ import signal
 import subprocess
 import unittest
 
+from disk_path import take_disk_path
 from program import (CORRUPT, GAPS, IO, LOCKED, OK, PROGRAM, REFUSED, TIMEOUT_S, USAGE,
                      ProgramTest)
 
@@ -56,6 +57,7 @@ class Sentences(ProgramTest):
 
     def test_a_record_whose_msync_failed(self):
         """It may have reached the file or not; nobody is told that it did not."""
+        take_disk_path(self, self.folder)
         self.create()
         environment = dict(os.environ, LD_PRELOAD=os.environ["FAILING_MSYNC"], FAIL_MSYNC="60")
         done = subprocess.run([PROGRAM, "append", self.pool, "--stream", "s"],
@@ -71,6 +73,7 @@ class Sentences(ProgramTest):
 
     def test_a_last_force_that_failed(self):
         """Which msync that is depends on libpmemobj: each in turn fails, until one is it."""
+        take_disk_path(self, self.folder)
         self.create()
         sound = self.file_bytes()
         for failing in range(1, 60):

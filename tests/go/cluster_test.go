@@ -4,6 +4,7 @@
 package tests
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math/rand"
@@ -264,6 +265,18 @@ func (c *cluster) verify() {
 	}
 }
 
+// requireDiskPath looks for the mapping that only the code for disks makes; see disk_path.hpp.
+func (c *cluster) requireDiskPath() {
+	for slot, running := range c.processes {
+		mappings, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", running.command.Process.Pid))
+		must(c.t, err)
+		isEmulated := c.number(slot)%2 == 0
+		if !isEmulated && !bytes.Contains(mappings, []byte("/memfd:cinnabar (deleted)")) {
+			c.t.Fatalf("the pool of member %d does not take the disk's path", c.number(slot))
+		}
+	}
+}
+
 func (c *cluster) restart(slots ...int) {
 	c.kill(slots...)
 	for _, slot := range slots {
@@ -341,6 +354,7 @@ func TestCluster(t *testing.T) {
 		go func() { defer clients.Done(); c.runClient(&stop) }()
 	}
 	c.verify()
+	c.requireDiskPath()
 
 	rounds := 0
 	for ; rounds == 0 || isFullSuite() && c.kills < 200; rounds++ {

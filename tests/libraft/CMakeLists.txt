@@ -20,11 +20,10 @@ if(NOT TARGET libraft_member)    # The benchmarks are not built.
 endif()
 set(scripts cluster)
 set(environment MEMBER=$<TARGET_FILE:libraft_member> LIBRAFT_VERSION=${LIBRAFT_raft_VERSION}
-    CINNABAR_TEST_AS_DISK=1)
+    CINNABAR_TEST_AS_DISK=1 PYTHONPATH=${cinnabar_SOURCE_DIR}/tests)
 if(TARGET cinnabar_program AND TARGET cinnabar_crash_directory AND NOT CINNABAR_SANITIZE)
     list(APPEND scripts power)
-    list(APPEND environment CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>
-         PYTHONPATH=${cinnabar_SOURCE_DIR}/tests)
+    list(APPEND environment CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>)
 endif()
 foreach(script IN LISTS scripts)
     add_test(NAME libraft.${script}

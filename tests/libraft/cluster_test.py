@@ -14,6 +14,7 @@ import time
 import unittest
 
 from cluster import NOSPACE, Cluster, wait_until
+from disk_path import require_disk_path
 
 SEED = int(os.getenv("CINNABAR_TEST_SEED") or random.randrange(1 << 32))
 KILLS = 200 if os.getenv("CINNABAR_TEST_FULL") == "1" else 10
@@ -65,8 +66,11 @@ class Kills(unittest.TestCase):
         cluster = self.cluster(1)
         member, = cluster.members
         for _ in range(KILLS):
-            member.start(emulate=self.random.randrange(2))
+            emulate = self.random.randrange(2)
+            member.start(emulate=emulate)
             cluster.check()
+            if not emulate:
+                require_disk_path(member.process)
             cluster.commit(self.random.randrange(1, 100), self.random.randrange(1, 32))
             time.sleep(self.random.random() / 500)
             member.kill()
@@ -82,6 +86,7 @@ class Kills(unittest.TestCase):
             member.start()
         for _ in range(KILLS // 3):
             cluster.settle()
+            require_disk_path(leader.process)
             victims = self.random.choice([[second], [third], [second, third, leader]])
             for member in victims:
                 member.kill()

@@ -1,6 +1,7 @@
 """One program, not linked anew, on the real libpmemlog and on ours; and the real one's pools."""
 import concurrent.futures
 import fcntl
+import functools
 import itertools
 import json
 import lzma
@@ -42,7 +43,9 @@ def cinnabar(*words):
     f"{CREATE} fill:1 close open walk:4096 rewind walk close open fill:8161 walk",
 ])
 def test_both_answer_alike(real, ours, words):
-    assert ours("new", words) == real("old", words)
+    # Two million appends would spend most of their time in the real library's msync.
+    no_msync = {"PMEM_IS_PMEM_FORCE": "1"} if "fill:1 " in words else {}
+    assert ours("new", words) == real("old", words, **no_msync)
     assert os.stat("new").st_mode == os.stat("old").st_mode
     assert cinnabar("check", "new").returncode == 0
     assert sorted(os.listdir()) == ["new", "old"]
@@ -143,7 +146,11 @@ def test_one_of_several_creators_wins(ours):
     assert ours("pool", "open nbyte") == ["0", str(CAPACITY)]
 
 
-def test_a_kill_at_each_msync_leaves_whole_appends(ours, build):
+@pytest.mark.parametrize("as_disk", [False, True])
+def test_a_kill_at_each_msync_leaves_whole_appends(ours, build, as_disk):
+    if as_disk:
+        ours = functools.partial(ours, CINNABAR_TEST_AS_DISK="1")
+
     def killed(path, words, at):
         return ours(path, words, DIE_AT=str(at),
                     LD_PRELOAD=build / "tests/bindings/libdying_msync.so")
@@ -154,6 +161,7 @@ def test_a_kill_at_each_msync_leaves_whole_appends(ours, build):
         stream = f"pmemlog-{CAPACITY}-1"
         if len(cinnabar("dump", "torn", "--stream", stream).stdout) > 6:
             break
+    assert ("/memfd:cinnabar (deleted)" in pathlib.Path("maps").read_text()) == as_disk
     assert ours("torn", "open tell")[1] == "5"
     sizes = [5, 5, 600_005, 1_200_005, 0, 7, 7]  # behind so many words
     for at in itertools.count(1):
