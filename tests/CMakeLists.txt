@@ -8,6 +8,10 @@ target_link_libraries(test_program PRIVATE cinnabar_flags)
 target_compile_definitions(test_program PRIVATE SOURCE_TREE="${cinnabar_SOURCE_DIR}"
                                                 BUILD_TREE="${cinnabar_BINARY_DIR}")
 
+# mold links the many test programs faster. The product keeps the system's linker.
+include(CheckLinkerFlag)
+check_linker_flag(CXX -fuse-ld=mold CINNABAR_HAS_MOLD)
+
 # cinnabar_test(NAME SOURCES file ... LIBRARIES room-or-target ... [LABELS label] [TIMEOUT seconds]
 #               [FULL pattern ...] [UNOPTIMISED])
 # makes the executable test_NAME and the ctest entries NAME.Suite.Case. The cases that match a FULL
@@ -37,6 +41,9 @@ function(cinnabar_test NAME)
                                ${cinnabar_SOURCE_DIR}/engine/include ${cinnabar_SOURCE_DIR}/tests)
     target_link_libraries(test_${NAME} PRIVATE ${libraries} cinnabar_flags test_program
                           GTest::gtest_main)
+    if(CINNABAR_HAS_MOLD AND NOT CMAKE_CROSSCOMPILING)
+        target_link_options(test_${NAME} PRIVATE -fuse-ld=mold)
+    endif()
     if(TEST_UNOPTIMISED)
         target_link_libraries(test_${NAME} PRIVATE cinnabar_unoptimised)
     endif()

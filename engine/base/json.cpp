@@ -45,13 +45,16 @@ bool is_for_a_byte(std::string_view letter) {
            code_of(letter) <= kForBytes + 0xFF;
 }
 
-}  // namespace
-
-std::string json_string(const std::string& text) {
-    std::string out = "\"";
-    for (size_t at = 0; at < text.size();) {
-        const size_t length = utf8_length(std::string_view(text).substr(at));
-        if (length > 1 && !is_for_a_byte(std::string_view(text).substr(at, length))) {
+void append_json_string(std::string& out, std::string_view text) {
+    const auto is_plain = [](char letter) {
+        return letter >= ' ' && letter <= '~' && letter != '"' && letter != '\\';
+    };
+    auto at = static_cast<size_t>(std::ranges::find_if_not(text, is_plain) - text.begin());
+    out += '"';
+    out.append(text, 0, at);
+    while (at < text.size()) {
+        const size_t length = utf8_length(text.substr(at));
+        if (length > 1 && !is_for_a_byte(text.substr(at, length))) {
             out.append(text, at, length);
             at += length;
             continue;
@@ -70,7 +73,15 @@ std::string json_string(const std::string& text) {
             out += letter;
         }
     }
-    return out + "\"";
+    out += '"';
+}
+
+}  // namespace
+
+std::string json_string(const std::string& text) {
+    std::string out;
+    append_json_string(out, text);
+    return out;
 }
 
 std::string bytes_of_json(std::string_view letters) {
@@ -85,6 +96,14 @@ std::string bytes_of_json(std::string_view letters) {
         at += length;
     }
     return bytes;
+}
+
+JsonObject& JsonObject::raw(const char* key, const std::string& value) {
+    if (!text_.empty()) text_ += ", ";
+    append_json_string(text_, key);
+    text_ += ": ";
+    text_ += value;
+    return *this;
 }
 
 JsonObject& JsonObject::add(const char* key, double value) {

@@ -28,10 +28,7 @@ std::string json_array(const Range& all, const Each& each) {
 // The members of one JSON object, in order.
 class JsonObject {
   public:
-    JsonObject& raw(const char* key, const std::string& value) {
-        text_ += (text_.empty() ? "" : ", ") + json_string(key) + ": " + value;
-        return *this;
-    }
+    JsonObject& raw(const char* key, const std::string& value);
     JsonObject& add(const char* key, const std::string& value) {
         return raw(key, json_string(value));
     }

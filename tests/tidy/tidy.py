@@ -225,7 +225,9 @@ def check(files):
 
 def read(repository):
     files = {}
-    for path in sorted(pathlib.Path(repository).rglob("*")):
+    tops = [top for top in pathlib.Path(repository).iterdir()
+            if not SKIPPED_FOLDERS.match(top.name)]
+    for path in sorted(tops + [path for top in tops for path in top.rglob("*")]):
         name = path.relative_to(repository).as_posix()
         if path.is_dir() or any(SKIPPED_FOLDERS.match(part) for part in name.split("/")):
             continue

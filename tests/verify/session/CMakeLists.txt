@@ -8,12 +8,11 @@ list(TRANSFORM core PREPEND ${cinnabar_SOURCE_DIR}/engine/ipc/)
 add_library(session_mutants OBJECT ${core})
 target_compile_definitions(session_mutants PUBLIC CINNABAR_SESSION_MUTANTS)
 target_include_directories(session_mutants PRIVATE ${cinnabar_SOURCE_DIR}/engine)
-target_link_libraries(session_mutants PRIVATE cinnabar::node cinnabar_flags cinnabar_rpc_proto
-                      cinnabar_unoptimised)
+target_link_libraries(session_mutants PRIVATE cinnabar::node cinnabar_flags cinnabar_rpc_proto)
 set_target_properties(session_mutants PROPERTIES EXPORT_COMPILE_COMMANDS OFF
                       UNITY_BUILD_BATCH_SIZE 0)
 
 cinnabar_test(session SOURCES handshake_test.cpp session_network.cpp simulated_link.cpp
                               simulated_node.cpp simulation_test.cpp
                               reach_test.cpp strangers_test.cpp
-              LIBRARIES session_mutants cluster rpc cinnabar_rpc_proto UNOPTIMISED)
+              LIBRARIES session_mutants cluster rpc cinnabar_rpc_proto)
