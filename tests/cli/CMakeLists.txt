@@ -1,15 +1,17 @@
 # Tests with real processes: the command line, and a writer that is killed.
 cinnabar_tests_start(cinnabar_program without_call ALL_OF bindings/examples)
 
-add_executable(kill_writer kill_writer.cpp real_text.cpp)
-target_link_libraries(kill_writer PRIVATE cinnabar::cinnabar cinnabar_flags)
-cinnabar_test(integration_kill
-    SOURCES kill_test.cpp real_text.cpp
-    LIBRARIES cinnabar::cinnabar
-    LABELS integration)
-add_dependencies(test_integration_kill kill_writer)
-
-if(TARGET cinnabar_ipc)
+# These two kill programs of their own within milliseconds, which is too soon under a sanitizer.
+if(NOT CINNABAR_SANITIZE)
+    add_executable(kill_writer kill_writer.cpp real_text.cpp)
+    target_link_libraries(kill_writer PRIVATE cinnabar::cinnabar cinnabar_flags)
+    cinnabar_test(integration_kill
+        SOURCES kill_test.cpp real_text.cpp
+        LIBRARIES cinnabar::cinnabar
+        LABELS integration)
+    add_dependencies(test_integration_kill kill_writer)
+endif()
+if(TARGET cinnabar_ipc AND NOT CINNABAR_SANITIZE)
     add_executable(bank_node bank_node.cpp)
     cinnabar_test(integration_commit SOURCES commit_kill_test.cpp LIBRARIES ipc cinnabar_branches
                   LABELS integration TIMEOUT 900 UNOPTIMISED)

@@ -77,8 +77,10 @@ class Jobs(ProgramTest):
             resource.setrlimit(resource.RLIMIT_NPROC, (1, 1))
 
         def run(*words):
+            no_leak_check = dict(os.environ, LSAN_OPTIONS="detect_leaks=0")  # It needs a thread.
             done = subprocess.run([os.path.join(self.folder, "cinnabar"), *map(str, words), "-j4"],
-                                  capture_output=True, timeout=TIMEOUT_S, preexec_fn=limit)
+                                  capture_output=True, timeout=TIMEOUT_S, preexec_fn=limit,
+                                  env=no_leak_check)
             self.assertEqual(done.returncode, 0, done.stderr)
 
         for words in self.verbs():
