@@ -93,6 +93,15 @@ void set_aside(const Path& pool, const std::string& suffix) {
     sync_folder(folder_of(pool));
 }
 
+// The copy is a precaution. If its failure left the placeholder, a repair would replay the file.
+void move_to_lost(WalPool& pool, const Placeholder& wal, const Path& file, const Path& like) {
+    (void)attempt([&] {
+        fs::create_directory(folder_of(file) / "lost");
+        copy_out(pool, wal, like, folder_of(file) / "lost" / file.filename());
+    });
+    if (Placeholder::read(file)) fs::remove(file);
+}
+
 // Without CURRENT no token proves whose pool it is, so only the operator can ask for this.
 Exported export_without_current(const Path& pool, const Path& folder, Path wal_folder) {
     WalPool source({pool}, WalPool::Access::salvage);
@@ -112,8 +121,12 @@ Exported export_without_current(const Path& pool, const Path& folder, Path wal_f
     const bool is_older = source.is_older_than(wal_folder, owner.pool_id);
     const FlushedWals flushed(folder);
     for (const auto& [name, wal] : source.written_files(owner.pool_id)) {
-        if ((is_older || flushed.contains(name)) && !placeholders.contains(wal.id)) continue;
+        if (is_older && !placeholders.contains(wal.id)) continue;  // It was flushed since.
         Path file = wal_folder / name;
+        if (flushed.contains(name)) {
+            move_to_lost(source, wal, file, folder / "IDENTITY");
+            continue;
+        }
         if (placeholders.contains(wal.id))
             file = placeholders[wal.id];
         else if (name.empty() || fs::exists(file))  // A repair can replay a write twice.
@@ -149,8 +162,11 @@ Database::Database(const PoolOptions& options, const Path& folder, bool invents_
     owner_ = pool_->last_owner();
     // If CURRENT was lost, the placeholders prove whose pool it is. RepairDB then gets its writes.
     if (token_ == kNoToken && is_same(owner_.pool, pool_path_) &&
-        is_same(owner_.database, folder_) && pool_->has_writes_of(owner_.wal_folder))
+        is_same(owner_.database, folder_) && pool_->has_writes_of(owner_.wal_folder)) {
+        // Otherwise RocksDB has run without the plugin, and has not seen these writes.
+        if (!CurrentFile::read(current_).names_manifest_in(folder_)) set_flushed_wals_aside();
         disown();
+    }
     pool_->checked_owner(folder_, token_);
     if (token_ == kNoToken) return;
     check_no_other_user(owner_, pool_path_, folder_, "open it with a copy of the pool");
@@ -246,9 +262,7 @@ void Database::set_flushed_wals_aside() {
     const FlushedWals flushed(folder_);
     for (const auto& [file, wal] : Placeholder::all_in(*folder)) {
         if (!flushed.contains(file) || !attempt([&, old = wal] { pool_->size_of(old); })) continue;
-        fs::create_directory(*folder / "lost");
-        copy_out(*pool_, wal, file, *folder / "lost" / file.filename());
-        fs::remove(file);
+        move_to_lost(*pool_, wal, file, file);
         release_wal(file, wal);
     }
 }

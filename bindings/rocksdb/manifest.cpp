@@ -10,6 +10,7 @@
 #include <string_view>
 
 #include "base/crc32c.hpp"
+#include "markers.hpp"
 
 namespace cinnabar::rocks {
 
@@ -103,9 +104,16 @@ uint64_t first_live_in_manifest(const Path& manifest) {
 }  // namespace
 
 FlushedWals::FlushedWals(const Path& database) {
+    const std::string named = CurrentFile::read(database / "CURRENT").original;
+    if (named.starts_with("MANIFEST-")) {
+        first_live_ = first_live_in_manifest(database / named.substr(0, named.find('\n')));
+        return;
+    }
+    std::optional<uint64_t> lowest;
     for (const Path& file : std::filesystem::directory_iterator(database))
-        if (file.filename().native().starts_with("MANIFEST-"))
-            first_live_ = std::max(first_live_, first_live_in_manifest(file));
+        if (file.filename().native().starts_with("MANIFEST-") && !file.has_extension())
+            lowest = std::min(lowest.value_or(UINT64_MAX), first_live_in_manifest(file));
+    first_live_ = lowest.value_or(0);
 }
 
 bool FlushedWals::contains(const Path& wal) const {

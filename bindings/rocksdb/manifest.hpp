@@ -11,7 +11,8 @@ namespace cinnabar::rocks {
 // values, because a compaction can reset their sequence numbers.
 class FlushedWals {
   public:
-    // Reads every MANIFEST of the database, and ignores what is unreadable or corrupt.
+    // Reads the MANIFEST that CURRENT names. Without CURRENT, all MANIFEST files must agree, since
+    // one may be left from another database. Unreadable or corrupt parts are ignored.
     explicit FlushedWals(const Path& database);
 
     // False if the file has no name, or if no MANIFEST says so.

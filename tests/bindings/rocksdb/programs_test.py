@@ -285,6 +285,36 @@ class Advice(PluginTest):
         self.ldb("repair")
         self.check_works("ab")
 
+    def test_a_placeholder_that_a_failed_open_restored_is_not_replayed(self) -> None:
+        self.overwrite_and_keep_only_an_earlier_pool()
+        with max(pathlib.Path("data/db").glob("MANIFEST-*")).open("r+b") as manifest:
+            manifest.write(b"corrupt")
+        self.ldb("put", "x", "1", code=1)
+        os.remove("data/db/CURRENT")
+        (flushed,) = pathlib.Path("data/db").glob("*.log")
+        os.makedirs(f"data/db/lost/{flushed.name}.cinnabar-new")  # Its copy fails too.
+        self.ldb("repair")
+        self.check_works("ab")
+
+    def leave_the_manifest_of_another_database(self) -> None:
+        os.mkdir("other")
+        self.call(*PLUGIN, CLIENT, "write", "20", "1", "1", "other")
+        for name in "MANIFEST-000099", "MANIFEST-000005.bak":
+            shutil.copy(max(pathlib.Path("other/db").glob("MANIFEST-*")), f"data/db/{name}")
+
+    def test_a_stray_manifest_costs_no_write_in_a_repair(self) -> None:
+        self.leave_the_manifest_of_another_database()
+        self.ldb("repair")
+        self.check_works("ab")
+
+    def test_a_stray_manifest_costs_no_write_in_an_export(self) -> None:
+        self.leave_the_manifest_of_another_database()
+        for file in "data/db/CURRENT", *pathlib.Path("data/db").glob("*.log"):
+            os.remove(file)
+        self.ok("export-rocksdb", "data/pool", "data/db", "--salvage")
+        self.ldb("repair")
+        self.check_works("ab")
+
     def check_not_replayed(self, flushed: str) -> None:
         replayed = [log.name for log in pathlib.Path("data/db/lost").glob("*.log")]
         self.assertGreater(min(replayed), flushed, "flushed writes were replayed again")
