@@ -79,6 +79,7 @@ if(TARGET cinnabar_program)
                  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py)
         set(programs "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>"
                      "PYTHONPATH=${cinnabar_SOURCE_DIR}/tests"
+                     "CINNABAR_SANITIZE=${CINNABAR_SANITIZE}"
                      "BLIND_TO_HOLES=$<TARGET_FILE:blind_to_holes>"
                      "SIGNAL_AT_FORK=$<TARGET_FILE:signal_at_fork>"
                      "RAFT_WRITER=$<TARGET_FILE:raft_writer>"

@@ -40,7 +40,7 @@ class LargeRecords(ProgramTest):
         self.assertTrue(self.dump("--length-prefixed") == length_prefixed(expected))
         self.assertTrue(self.dump("--backwards") == b"".join(reversed(expected)))
 
-    @unittest.skipIf("ASAN_OPTIONS" in os.environ, "the sanitizer's own memory exceeds the bound")
+    @unittest.skipIf(os.getenv("CINNABAR_SANITIZE"), "a sanitizer's own memory exceeds the bound")
     def test_a_record_is_not_held_in_memory(self):
         """Each process is measured while its pipe holds it within the record."""
         self.create("--max-size", "80M")
