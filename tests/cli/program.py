@@ -9,7 +9,7 @@ import tempfile
 import unittest
 
 PROGRAM = os.environ["CINNABAR_PROGRAM"]
-TIMEOUT_S = 180
+TIMEOUT_S = 720 if os.getenv("CINNABAR_SANITIZE") else 180
 OK, USAGE, IO, CORRUPT, GAPS, LOCKED, VERSION, REFUSED = 0, 1, 2, 3, 4, 5, 6, 7
 IS_FULL_SUITE = os.environ.get("CINNABAR_TEST_FULL") == "1"
 full_suite_only = unittest.skipUnless(IS_FULL_SUITE, "runs in tools/test --full")

@@ -8,8 +8,10 @@
 #include <rocksdb/convenience.h>
 #include <rocksdb/db.h>
 
+#include <algorithm>
 #include <filesystem>
 #include <iostream>
+#include <thread>
 
 namespace {
 
@@ -54,6 +56,10 @@ void copy_pool_and_overwrite(rocksdb::DB& database, const std::string& folder) {
     require(database.Put(synced, "a", "1"));
     require(database.Delete(synced, deleted));
     require(database.CompactRange({}, nullptr, nullptr));
+    // RocksDB deletes the compaction's inputs in the background, and its repair would adopt them.
+    const auto is_table = [](const auto& file) { return file.path().extension() == ".sst"; };
+    while (std::count_if(std::filesystem::directory_iterator(folder + "/db"), {}, is_table) > 1)
+        std::this_thread::sleep_for(std::chrono::milliseconds(1));
     std::_Exit(0);
 }
 
