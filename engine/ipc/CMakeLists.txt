@@ -30,7 +30,8 @@ ipc_objects(cinnabar_rpc_objects
     session/incoming_call.cpp session/outgoing_call.cpp session/outbox.cpp
     session/peers.cpp session/direct_orders.cpp
     link/packet_stream.cpp link/carrier.cpp link/connection.cpp link/dispatcher.cpp
-    link/tunnel.cpp link/connector.cpp link/direct_link.cpp link/ucx_control.cpp tls/seal.cpp
+    link/tunnel.cpp link/connector.cpp link/direct_link.cpp link/ucx_control.cpp
+    link/ucx_memory.cpp tls/seal.cpp
     etcd/etcd_client.cpp etcd/etcd_quota.cpp etcd/etcd_register.cpp etcd/register_driver.cpp
     etcd/registration.cpp)
 add_dependencies(cinnabar_rpc_objects cinnabar_etcd_proto_sources)

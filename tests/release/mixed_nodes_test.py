@@ -82,23 +82,28 @@ class MixedWithEtcd(EtcdNodesTest):
 class MixedOverTheDirectLink(NodesTest):
     """Release 0.2.0 lacks this link."""
 
-    def bank(self, age, port=0, verb="serve"):
-        process = self.start("bank", DIRECT_NODES[age], verb, f"tcp://127.0.0.1:{port}")
+    def bank(self, age, port=0, verb="serve", link="tcp"):
+        process = self.start("bank", DIRECT_NODES[age], verb, f"{link}://127.0.0.1:{port}")
         self.hears("bank", " is served\n")
         self.port = int(self.said("bank").split("port ")[-1].split()[0])
-        self.address = f"tcp://127.0.0.1:{self.port}"
+        self.address = f"{link}://127.0.0.1:{self.port}"
         return process
 
     def transfer(self, age, crash_at="", verb="call"):
         client = self.start("client", DIRECT_NODES[age], verb, self.address, crash_at=crash_at)
         return client.wait(60), self.said("client")
 
-    def test_each_release_calls_the_other(self):
-        bank = self.bank("old")
+    def test_each_release_calls_the_other(self, link="tcp"):
+        bank = self.bank("old", link=link)
         self.assertEqual(self.transfer("new"), (0, "1 here, 1 there\n"))
         self.kill(bank)
-        self.bank("new", self.port)
+        self.bank("new", self.port, link=link)
         self.assertEqual(self.transfer("old"), (0, "2 here, 2 there\n"))
+
+    @unittest.skipUnless(os.readlink("/proc/self/ns/pid") == "pid:[4026531836]",
+                         "the releases share no memory in a container")
+    def test_each_release_calls_the_other_over_ucx(self):
+        self.test_each_release_calls_the_other("ucx")
 
     def test_the_calls_of_an_old_node_run_in_turn(self):
         self.bank("new")

@@ -4,10 +4,13 @@
 // The bytes travel as tagged messages, which keep their order, and without UCX's handling of failed
 // peers. Its streams and that handling need a handshake, and UCX 1.13 aborts the process if an
 // endpoint is closed during that.
+//
+// Releases up to 0.4.0 have only the transport `posix` (ucx_memory.hpp). For such a peer this
+// process names its own segments by files. It sends only messages that fit into the peer's queue,
+// so it maps nothing of the peer after connect().
 #include "ipc/link/ucx_context.hpp"
 
 #include <sys/epoll.h>
-#include <sys/prctl.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
 
@@ -23,6 +26,7 @@
 #include "base/check.hpp"
 #include "ipc/headroom.hpp"
 #include "ipc/link/ucx_library.hpp"
+#include "ipc/link/ucx_memory.hpp"
 
 namespace cinnabar::ipc {
 
@@ -30,6 +34,8 @@ namespace {
 
 // Such a message is one packet of UCX, so a closed worker holds no half of one.
 constexpr size_t kMessageBytesMax = 8000;
+// An element of the queue has 128 bytes, of which UCX's header and the tag take 36.
+constexpr size_t kInlineBytesMax = 88;
 // UCX aborts the process if it runs out of descriptors in some places.
 constexpr size_t kSpareDescriptors = 16;
 constexpr std::chrono::seconds kPauseAfterFailure{1};
@@ -37,7 +43,12 @@ constexpr std::chrono::seconds kPauseAfterFailure{1};
 constexpr std::chrono::microseconds kSendRetryTime{250};
 constexpr std::chrono::nanoseconds kAtOnce{1}, kNever{0};
 
-// The peer opens the memory through /proc, and sends wake-ups to an abstract Unix socket.
+// UCX has one thread for all workers, which ends with the last of them. A child of fork() inherits
+// the workers without the thread. An os::ForkBarrier guards these two, and UCX's global locks.
+size_t live_workers = 0;
+pid_t process_with_thread = 0;
+
+// The peer looks this process up in /proc, and sends wake-ups to an abstract Unix socket.
 std::string machine_and_namespaces() {
     std::string text;
     std::ifstream("/proc/sys/kernel/random/boot_id") >> text;
@@ -49,21 +60,33 @@ std::string machine_and_namespaces() {
 
 class OpenContext final : public UcxContext, public std::enable_shared_from_this<OpenContext> {
   public:
-    OpenContext(const UcxLibrary& library, ucp_context_h context, bool is_shared_memory)
-        : ucx(library), handle(context), is_shared_memory_(is_shared_memory) {}
-    ~OpenContext() override { ucx.cleanup(handle); }
+    OpenContext(const UcxLibrary& library, const std::string& transports, bool loopback_only)
+        : ucx(library),
+          is_shared_memory_(transports.empty()),
+          loopback_only_(loopback_only),
+          transports_(is_shared_memory_ ? "posix" : transports) {}
+    ~OpenContext() override {
+        const os::ForkBarrier barrier;
+        for (ucp_context* const context : {handle_, posix_handle_})
+            if (context != nullptr) ucx.cleanup(context);
+    }
+
+    // Creates UCX's context at the first call.
+    Result<ucp_context_h> handle(bool with_posix);
 
     std::string scope() const override {
         if (!is_shared_memory_) return {};
         return place_ + std::to_string(::geteuid()) + ":" + std::to_string(::getegid());
     }
-    Result<std::shared_ptr<UcxCarrier>> make_carrier(UcxCarrier::OnShutDown told) override;
+    Result<std::shared_ptr<UcxCarrier>> make_carrier(bool peer_avoids_posix,
+                                                     UcxCarrier::OnShutDown told) override;
 
     const UcxLibrary& ucx;
-    ucp_context* const handle;
 
   private:
-    const bool is_shared_memory_;
+    const bool is_shared_memory_, loopback_only_;
+    const std::string transports_;
+    ucp_context_h handle_ = nullptr, posix_handle_ = nullptr;
     const std::string place_ = machine_and_namespaces();
 
     // UCX prints each failure, and peers try again 40 times a second. So one is remembered.
@@ -76,8 +99,11 @@ class OpenContext final : public UcxContext, public std::enable_shared_from_this
 // does not signal.
 class WorkerCarrier final : public UcxCarrier {
   public:
-    WorkerCarrier(std::shared_ptr<OpenContext> context, OnShutDown told)
-        : context_(std::move(context)), ucx_(context_->ucx), on_shut_down_(std::move(told)) {}
+    WorkerCarrier(std::shared_ptr<OpenContext> context, size_t message_bytes_max, OnShutDown told)
+        : context_(std::move(context)),
+          ucx_(context_->ucx),
+          message_bytes_max_(message_bytes_max),
+          on_shut_down_(std::move(told)) {}
     ~WorkerCarrier() override {
         if (worker_ == nullptr) return;
         // UCX warns of messages that it has taken from the queue, and that were not received.
@@ -85,10 +111,12 @@ class WorkerCarrier final : public UcxCarrier {
         if (receiving_ != nullptr) ucx_.request_cancel(worker_, receiving_);
         for (void* const request : {receiving_, sending_})
             if (request != nullptr) ucx_.request_free(request);
+        const os::ForkBarrier barrier;
         ucx_.worker_destroy(worker_);
+        --live_workers;
     }
 
-    Result<void> start() {
+    Result<void> start(ucp_context_h handle) {
         if (auto enough = check_descriptors(kSpareDescriptors, "start UCX"); !enough) return enough;
         epoll_event readable = {.events = EPOLLIN, .data = {}};
         if (::epoll_ctl(events_.get(), EPOLL_CTL_ADD, timer_.get(), &readable) != 0)
@@ -100,14 +128,17 @@ class WorkerCarrier final : public UcxCarrier {
         parameters.event_fd = events_.get();
         ucp_address_t* packed = nullptr;
         size_t length = 0;
-        ucs_status_t status = ucx_.worker_create(context_->handle, &parameters, &worker_);
+        const os::ForkBarrier barrier;
+        const NewSegments segments;
+        ucs_status_t status = ucx_.worker_create(handle, &parameters, &worker_);
+        if (status == UCS_OK && live_workers++ == 0) process_with_thread = ::getpid();
         if (status == UCS_OK) status = ucx_.worker_get_address(worker_, &packed, &length);
         if (status != UCS_OK)
             return fail(Errc::no_resource,
-                        text_of(status) + ": check the room in /dev/shm, and ulimit -n");
+                        text_of(status) + ": check ulimit -n, and the limits of ipcs -lm");
         address_.assign(reinterpret_cast<const char*>(packed), length);
         ucx_.worker_release_address(worker_, packed);
-        return {};
+        return segments.restrict_to_owner();
     }
 
     std::string address() const override { return address_; }
@@ -145,7 +176,7 @@ class WorkerCarrier final : public UcxCarrier {
     size_t send(std::string_view bytes) override {
         const std::lock_guard lock(mutex_);
         if (sending_ != nullptr || end_) return 0;
-        outgoing_ = bytes.substr(0, kMessageBytesMax);
+        outgoing_ = bytes.substr(0, message_bytes_max_);
         const ucp_request_param_t none = {};
         void* const request =
             ucx_.tag_send_nbx(endpoint_, outgoing_.data(), outgoing_.size(), 0, &none);
@@ -238,6 +269,7 @@ class WorkerCarrier final : public UcxCarrier {
 
     const std::shared_ptr<OpenContext> context_;
     const UcxLibrary& ucx_;
+    const size_t message_bytes_max_;
     const OnShutDown on_shut_down_;
     const os::Descriptor events_{::epoll_create1(EPOLL_CLOEXEC)};
     const os::Descriptor timer_{::timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK)};
@@ -255,35 +287,41 @@ class WorkerCarrier final : public UcxCarrier {
     std::optional<std::string> end_;
 };
 
-Result<std::shared_ptr<UcxCarrier>> OpenContext::make_carrier(UcxCarrier::OnShutDown told) {
-    if (is_shared_memory_ && ::prctl(PR_GET_DUMPABLE) != 1 && ::geteuid() != 0)
-        return fail(Errc::permission,
-                    "UCX cannot share the memory of a process that has changed its user or is not "
-                    "dumpable: start it as that user, or use tcp://");
+Result<std::shared_ptr<UcxCarrier>> OpenContext::make_carrier(bool peer_avoids_posix,
+                                                              UcxCarrier::OnShutDown told) {
     const std::lock_guard lock(mutex_);
     const auto now = std::chrono::steady_clock::now();
     if (now < try_again_) return fail(failure_);
-    auto carrier = std::make_shared<WorkerCarrier>(shared_from_this(), std::move(told));
-    const Result<void> started = carrier->start();
+    const bool with_posix = !peer_avoids_posix && without_posix(transports_) != transports_;
+    auto carrier = std::make_shared<WorkerCarrier>(
+        shared_from_this(), with_posix ? kInlineBytesMax : kMessageBytesMax, std::move(told));
+    const Result<void> started =
+        handle(with_posix).and_then([&](ucp_context_h context) { return carrier->start(context); });
     if (started) return carrier;
     try_again_ = now + kPauseAfterFailure;
     return fail(failure_ = started.error());
 }
 
-}  // namespace
-
-Result<std::shared_ptr<UcxContext>> UcxContext::open(const std::string& transports,
-                                                     bool loopback_only) {
-    const bool is_shared_memory = transports.empty();
-    const auto loaded = UcxLibrary::load(!is_shared_memory && !loopback_only);
-    if (!loaded) return fail(loaded.error());
-    const UcxLibrary& ucx = **loaded;
+// Without adaptive progress, UCX's thread does nothing for shared memory.
+Result<ucp_context_h> OpenContext::handle(bool with_posix) {
+    ucp_context_h& context = with_posix ? posix_handle_ : handle_;
+    if (context != nullptr) return context;
+    const os::ForkBarrier barrier;
+    const std::string safe_transports = without_posix(transports_);
+    if (safe_transports != "sysv" && live_workers != 0 && process_with_thread != ::getpid())
+        return fail(Errc::invalid_argument,
+                    "UCX's network transports do not work in a child that was forked during a UCX "
+                    "session: fork earlier, or use tcp://");
     std::vector<std::pair<const char*, const char*>> settings = {
-        {"TLS", is_shared_memory ? "posix" : transports.c_str()},
+        {"TLS", (with_posix ? transports_ : safe_transports).c_str()},
         {"SOCKADDR_TLS_PRIORITY", ""},
-        {"RNDV_THRESH", "inf"}};
-    if (is_shared_memory) settings.emplace_back("MM_RX_BUFS_GROW", "96");  // It is 0.8 MB, not 4.
-    if (!is_shared_memory && loopback_only) settings.emplace_back("NET_DEVICES", "lo");
+        {"RNDV_THRESH", "inf"},
+        {"ADAPTIVE_PROGRESS", "n"}};
+    if (is_shared_memory_) settings.emplace_back("MM_RX_BUFS_GROW", "96");  // It is 0.8 MB, not 4.
+    if (!is_shared_memory_ && loopback_only_) settings.emplace_back("NET_DEVICES", "lo");
+    // UCX 1.13 knows only the first name, and 1.18 only the second. An unknown name is a warning.
+    if (with_posix && UCP_API_MINOR < 18) settings.emplace_back("USE_PROC_LINK", "n");
+    if (with_posix && UCP_API_MINOR > 13) settings.emplace_back("POSIX_USE_PROC_LINK", "n");
 
     ucp_config_t* configuration = nullptr;
     ucs_status_t status = ucx.config_read(nullptr, nullptr, &configuration);
@@ -293,15 +331,25 @@ Result<std::shared_ptr<UcxContext>> UcxContext::open(const std::string& transpor
     parameters.field_mask = UCP_PARAM_FIELD_FEATURES | UCP_PARAM_FIELD_MT_WORKERS_SHARED;
     parameters.features = UCP_FEATURE_TAG | UCP_FEATURE_WAKEUP;
     parameters.mt_workers_shared = 1;
-    ucp_context_h context = nullptr;
     if (status == UCS_OK)
         status =
             ucx.init_version(UCP_API_MAJOR, UCP_API_MINOR, &parameters, configuration, &context);
     if (configuration != nullptr) ucx.config_release(configuration);
-    if (status == UCS_OK) return std::make_shared<OpenContext>(ucx, context, is_shared_memory);
+    if (status == UCS_OK) return context;
     return fail(Errc::invalid_argument,
                 std::string("UCX cannot start (") + ucx.status_string(status) +
-                    "): check ucx_transports, /dev/shm, and the UCX_ variables of the environment");
+                    "): check ucx_transports, and the UCX_ variables of the environment");
+}
+
+}  // namespace
+
+Result<std::shared_ptr<UcxContext>> UcxContext::open(const std::string& transports,
+                                                     bool loopback_only) {
+    const auto loaded = UcxLibrary::load(!transports.empty() && !loopback_only);
+    if (!loaded) return fail(loaded.error());
+    auto context = std::make_shared<OpenContext>(**loaded, transports, loopback_only);
+    if (const auto started = context->handle(false); !started) return fail(started.error());
+    return context;
 }
 
 }  // namespace cinnabar::ipc

@@ -27,7 +27,7 @@ class UcxCarrier : public Carrier {
 class UcxContext {
   public:
     // `transports` is as RpcOptions::ucx_transports. Errors: invalid_argument (UCX was not built or
-    // is not installed; it has none of the transports).
+    // is not installed; it has none of the transports, or they do not work after a fork).
     static Result<std::shared_ptr<UcxContext>> open(const std::string& transports,
                                                     bool loopback_only);
     UcxContext() = default;
@@ -38,7 +38,8 @@ class UcxContext {
     // transports.
     virtual std::string scope() const = 0;
     // The carrier keeps the context alive. Errors: no_resource, permission.
-    virtual Result<std::shared_ptr<UcxCarrier>> make_carrier(UcxCarrier::OnShutDown told) = 0;
+    virtual Result<std::shared_ptr<UcxCarrier>> make_carrier(bool peer_avoids_posix,
+                                                             UcxCarrier::OnShutDown told) = 0;
 };
 
 }  // namespace cinnabar::ipc

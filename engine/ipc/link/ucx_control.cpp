@@ -25,7 +25,7 @@ void UcxControl::hear_begin(const std::shared_ptr<Session>& control) {
     if (ordinary_ != nullptr) return;
     control_ = control;
     v1::Packet empty_offer;
-    empty_offer.mutable_ucx();
+    empty_offer.mutable_ucx()->set_avoids_posix(true);
     control->send(empty_offer);
 }
 
@@ -38,28 +38,30 @@ Heard UcxControl::hear(const std::shared_ptr<Session>& control, Packets packets)
             ordinary_->hear_begin(control);
             break;
         }
-        Result<void> done = is_first ? offer(control) : Result<void>();
-        if (done && (!is_first || ordinary_ == nullptr)) done = connect(packet);
+        Result<void> done = is_first ? offer(control, packet.ucx()) : Result<void>();
+        if (done && (!is_first || ordinary_ == nullptr))
+            done = connect(dynamic_cast<const Connection&>(*control), packet.ucx());
         if (!done) return control->end(done.error().message), Heard();
     }
     return state_ == State::ordinary ? ordinary_->hear(control, packets) : Heard();
 }
 
-Result<void> UcxControl::offer(const std::shared_ptr<Session>& control) {
-    auto made = context_->make_carrier([weak = std::weak_ptr(control)](const std::string& why) {
+Result<void> UcxControl::offer(const std::shared_ptr<Session>& control, const v1::UcxOffer& other) {
+    const auto end_control = [weak = std::weak_ptr(control)](const std::string& why) {
         if (const auto connection = weak.lock()) connection->end(why);
-    });
+    };
+    auto made = context_->make_carrier(other.avoids_posix(), end_control);
     if (!made) return fail(std::move(made.error()));
     carrier_ = std::move(*made);
     v1::Packet packet;
     packet.mutable_ucx()->set_address(carrier_->address());
     packet.mutable_ucx()->set_scope(context_->scope());
+    packet.mutable_ucx()->set_avoids_posix(true);
     control->send(packet);
     return {};
 }
 
-Result<void> UcxControl::connect(const v1::Packet& packet) {
-    const v1::UcxOffer& other = packet.ucx();
+Result<void> UcxControl::connect(const Connection& control, const v1::UcxOffer& other) {
     if (state_ != State::awaits_offer || other.address().empty())
         return fail(Errc::invalid_argument, "malformed offer of a UCX address");
     const std::string scope = context_->scope();
@@ -70,7 +72,12 @@ Result<void> UcxControl::connect(const v1::Packet& packet) {
         return fail(Errc::invalid_argument,
                     "UCX's shared memory needs one machine, user and group, and the same process, "
                     "IPC and network namespaces: use tcp:// with the same port");
-    if (auto connected = carrier_->connect(other.address()); !connected) return connected;
+    // The other side frees its memory only after it has hung up, and connect() writes nothing.
+    // The reader of the control connection is about to find that end, with its reason.
+    if (control.is_hung_up()) return {};
+    Result<void> connected = carrier_->connect(other.address());
+    if (control.is_hung_up()) return {};
+    if (!connected) return connected;
     state_ = State::connected;
     if (!session_) session_ = make_session_();
     session_->attach(carrier_);

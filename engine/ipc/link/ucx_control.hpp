@@ -38,8 +38,8 @@ class UcxControl final : public Session::Hearer {
     enum class State : uint8_t { awaits_offer, connected, ordinary };
 
     explicit UcxControl(std::shared_ptr<UcxContext> context) : context_(std::move(context)) {}
-    Result<void> offer(const std::shared_ptr<Session>& control);
-    Result<void> connect(const v1::Packet& packet);
+    Result<void> offer(const std::shared_ptr<Session>& control, const v1::UcxOffer& other);
+    Result<void> connect(const Connection& control, const v1::UcxOffer& other);
 
     const std::shared_ptr<UcxContext> context_;
     MakeSession make_session_;
