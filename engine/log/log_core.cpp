@@ -128,6 +128,10 @@ Result<os::File> LogCore::file_of(const Log& log) {
     return log.core_->writable().map([&] { return log.core_->pool_->file(); });
 }
 
+format::PoolId LogCore::pool_id_of(const Log& log) {
+    return log.core_->writable() ? log.core_->pool_->id() : format::PoolId{};
+}
+
 Result<void> LogCore::usable() const {
     return check_open(is_own(), closed_, "");
 }

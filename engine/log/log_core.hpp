@@ -24,6 +24,8 @@ class LogCore {
     static uint32_t last_life_in_original(const Log& log, ServiceId service);
     // The file of a log that is open for writing. Errors: as writable().
     static Result<os::File> file_of(const Log& log);
+    // It is all zeros unless the log is open for writing.
+    static format::PoolId pool_id_of(const Log& log);
 
     const OpenReport& report() const { return report_; }
     // Only after writable() has succeeded.

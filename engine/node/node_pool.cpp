@@ -1,6 +1,9 @@
 #include "node/node_pool.hpp"
 
+#include <sys/utsname.h>
+
 #include <algorithm>
+#include <bit>
 #include <chrono>
 #include <thread>
 
@@ -85,6 +88,17 @@ Result<void> NodePool::ensure_manager_row() {
     }
     if (manager_id_.value != 0) return {};
     return log_.add_service(kStream, name).map([&](ServiceId added) { manager_id_ = added; });
+}
+
+uint64_t NodePool::short_id() const {
+    return std::bit_cast<std::array<uint64_t, 2>>(LogCore::pool_id_of(log_)).front();
+}
+
+uint64_t NodePool::file_id() const {
+    const os::File file = LogCore::file_of(log_).value_or(os::File());
+    std::string machine = os::boot_id();
+    if (utsname host = {}; machine.empty() && ::uname(&host) == 0) machine = host.nodename;
+    return short_id() ^ file.identity() ^ std::hash<std::string>()(machine);
 }
 
 bool NodePool::has_gap() const {

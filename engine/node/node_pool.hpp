@@ -46,6 +46,12 @@ class NodePool {
     // incarnation that it has from its original. Otherwise it is 0.
     uint32_t copied_after() const { return copied_after_; }
 
+    // The start of the pool's id, which `cp` keeps, and which a copy or a restore draws anew.
+    uint64_t short_id() const;
+    // It stands for the pool's file until the machine restarts. The file's lock keeps two processes
+    // with the same value from running at once.
+    uint64_t file_id() const;
+
     Log& log() { return log_; }
     const Log& log() const { return log_; }
     Stream& stream() { return stream_; }

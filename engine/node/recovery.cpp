@@ -169,7 +169,7 @@ Result<void> analyse_manager_record(const Record& record, Lsn low_water, Recover
         if (!reason) return fail(not_of_a_node(record.lsn, "is not an operator's reason"));
         if (reason->tid.sequence < commit::kOfNoTransaction)
             state.operator_reasons[reason->tid] = reason->text;
-        else  // It is the record of a check (restore_check.hpp).
+        else  // It records a check (restore_check.hpp), or a peer's pool.
             state.metadata[record.origin] = {kReason,
                                              {record.payload.begin(), record.payload.end()}};
     } else if (record.kind == kBreadcrumb || record.kind == kAddress ||

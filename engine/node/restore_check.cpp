@@ -164,7 +164,9 @@ bool RestoreCheck::is_checked(const NodeLife& restored) const {
 // If the log refuses the record, the next run repeats the check.
 void RestoreCheck::log_check(const NodeLife& restored) {
     for (const auto& [origin, payload] : log_.metadata(kReason))
-        if (decode_tid(payload).birth.node == restored.node) log_.drop_metadata(origin);
+        if (const Tid tid = decode_tid(payload);
+            tid.birth.node == restored.node && tid.sequence == commit::kOfNoTransaction)
+            log_.drop_metadata(origin);
     (void)log_.add_metadata(
         kReason, encode(GivenReason{{restored, commit::kOfNoTransaction}, "restore checked"}));
 }

@@ -5,6 +5,8 @@
 #include <sys/resource.h>
 #include <sys/uio.h>
 
+#include <array>
+
 #include "os/dax.hpp"
 
 namespace cinnabar::os {
@@ -46,6 +48,14 @@ uint64_t File::size() const {
     const auto found = status();
     if (const auto device = dax_device_of(found)) return device->bytes;
     return found ? static_cast<uint64_t>(found->st_size) : 0;
+}
+
+uint64_t File::identity() const {
+    struct statx status = {};
+    if (::statx(descriptor_, "", AT_EMPTY_PATH, STATX_INO | STATX_BTIME, &status) != 0) return 0;
+    if ((status.stx_mask & STATX_BTIME) == 0) return status.stx_ino;
+    return status.stx_ino + static_cast<uint64_t>(status.stx_btime.tv_sec) * 1'000'000'000 +
+           status.stx_btime.tv_nsec;
 }
 
 Result<size_t> File::read(uint64_t offset, std::span<std::byte> to) const {
@@ -105,6 +115,12 @@ std::optional<struct stat> status_of(const std::filesystem::path& path) {
 
 bool is_same_file(const std::optional<struct stat>& one, const std::optional<struct stat>& other) {
     return one && other && one->st_dev == other->st_dev && one->st_ino == other->st_ino;
+}
+
+std::string boot_id() {
+    const auto text =
+        File::open_quietly("/proc/sys/kernel/random/boot_id").read_value<std::array<char, 36>>(0);
+    return text ? std::string(text->begin(), text->end()) : std::string();
 }
 
 bool is_allowed_size(uint64_t file_bytes) {

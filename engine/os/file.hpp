@@ -60,6 +60,9 @@ class File {
     const std::filesystem::path& path() const { return path_; }
     std::optional<struct stat> status() const;
     uint64_t size() const;  // It is 0 if the status is unknown. A DAX device has a size too.
+    // Tells the file from its copies, also from those that overlayfs makes. On most file systems it
+    // stays the same after a rename or a reboot. It is 0 if the status is unknown.
+    uint64_t identity() const;
 
     // It also reads a DAX device, which the calls that write refuse.
     // Returns the number of bytes, which is less than asked for only at the end of the file.
@@ -93,6 +96,8 @@ class File {
 std::optional<struct stat> status_of(const std::filesystem::path& path);
 // It is false if either is unknown.
 bool is_same_file(const std::optional<struct stat>& one, const std::optional<struct stat>& other);
+// It differs for each start of each machine. It is empty without /proc/sys.
+std::string boot_id();
 // The kernel refuses a larger file with SIGXFSZ, which ends the process. So callers ask first.
 bool is_allowed_size(uint64_t file_bytes);
 Result<void> fill_randomly(std::span<std::byte> to);

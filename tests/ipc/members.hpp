@@ -56,6 +56,7 @@ class StoreNodes : public node_test::NodeTest {
     std::string address_of(uint64_t id) { return "ipc://" + file_at(std::to_string(id)); }
     std::string pool_of(uint64_t id) { return file_at("store" + std::to_string(id)); }
 
+    // The numbers 1, 101 and 201 have the same node id, and pools and addresses of their own.
     std::unique_ptr<StoreNode> start(uint64_t id, const std::vector<uint64_t>& peers,
                                      NodeOptions options = {}) {
         auto member = std::make_unique<StoreNode>();
@@ -65,7 +66,7 @@ class StoreNodes : public node_test::NodeTest {
                 text += what + "\n";
             };
         };
-        options.id = {id};
+        options.id = {id % 100};
         options.services.push_back(&member->store);
         options.log.emulate = Emulate::cache_line;
         options.on_alarm = add_to(member->alarm_text);

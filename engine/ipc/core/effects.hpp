@@ -65,12 +65,16 @@ class SessionEffects {
     virtual void drop_address_record(Lsn record) = 0;
     virtual void notice(const std::string& text) = 0;
     virtual void count_refusal(node::Refused why, const Error& error) = 0;
+    // The peer is refused because another node has its id. This is repeated for each attempt.
+    virtual void on_duplicate(const Peer& peer, const std::string& why) = 0;
 
     // --- Questions, which are answered within the step ---
 
     virtual bool is_congested(SessionId session) const = 0;
     // Whether the other end has proved that it may speak for this peer.
     virtual bool is_genuine(SessionId session, const Peer& peer) const = 0;
+    // Whether transactions are open with another pool under the peer's id.
+    virtual bool awaits_other_pool(const Peer& peer) const = 0;
     virtual bool may_dial(const std::string& address) const = 0;
     virtual uint64_t draw_secret() = 0;
 

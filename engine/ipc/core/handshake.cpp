@@ -29,6 +29,8 @@ v1::Packet hello_of(const Peer& self, uint64_t session) {
     hello.set_takes_over(self.takes_over);
     hello.set_takes_calls(self.takes_calls);
     if (self.restored) hello.set_restored(*self.restored);
+    hello.set_pool(self.pool);
+    hello.set_file(self.file);
     return packet;
 }
 
@@ -53,7 +55,9 @@ Result<Peer> read_hello(const v1::Packet& packet) {
                 .knows_hand_over = hello.knows_hand_over(),
                 .takes_over = hello.takes_over(),
                 .takes_calls = hello.takes_calls(),
-                .restored = hello.has_restored() ? std::optional(hello.restored()) : std::nullopt};
+                .restored = hello.has_restored() ? std::optional(hello.restored()) : std::nullopt,
+                .pool = hello.pool(),
+                .file = hello.file()};
 }
 
 }  // namespace cinnabar::ipc

@@ -21,6 +21,7 @@ struct Peer {
     bool takes_over = false;
     bool takes_calls = true;
     std::optional<uint32_t> restored = {};  // As NodePool::restored. Older releases omit it.
+    uint64_t pool = 0, file = 0;  // As NodePool::short_id and file_id, or 0 if they are unknown.
     friend bool operator==(const Peer&, const Peer&) = default;
 };
 

@@ -18,6 +18,8 @@ namespace cinnabar::ipc {
     X(relayed_replaces_direct)  /* A relayed session replaces one with a connection. */    \
     X(replacement_not_reported) /* The manager does not hear that a session was lost. */   \
     X(duplicate_id_accepted)    /* A second process takes the session of a node id. */     \
+    X(other_file_is_restart)    /* Any higher incarnation replaces a running process. */   \
+    X(address_follows_id)       /* An address leads to a process that is elsewhere. */     \
     X(version_not_checked)      /* A node with another protocol is met. */                 \
     X(register_not_checked)     /* A node with another decision register is met. */        \
     X(loss_not_reported)        /* Messages without a session are dropped in silence. */   \

@@ -50,9 +50,12 @@ std::optional<NodeId> Routes::retire(const std::string& address) {
     return target->second.last_node;
 }
 
-void Routes::remove(const std::string& address) {
-    if (const auto target = targets_.find(address); target != targets_.end())
-        target->second.is_configured &= !target->second.is_retired;
+void Routes::remove(const std::string& address, bool may_be_in_doubt) {
+    const auto found = targets_.find(address);
+    if (found == targets_.end() || !found->second.is_retired) return;
+    Target& target = found->second;
+    target.is_configured = false;
+    target.awaits_return = may_be_in_doubt;
 }
 
 Routes::Status Routes::status_of(const std::string& address) const {
@@ -138,8 +141,10 @@ void Routes::on_logged(const AddressRecord& record) {
 }
 
 void Routes::give_up(NodeId node) {
-    for (auto& [address, target] : targets_)
+    for (auto& [address, target] : targets_) {
         drop_records(target, [&](NodeId one) { return one == node; });
+        target.awaits_return &= target.last_node != node;
+    }
 }
 
 void Routes::drop_records(Target& target, const std::function<bool(NodeId)>& of) {
@@ -197,8 +202,8 @@ void Routes::on_pause_end(const std::string& address) {
     if (found == targets_.end()) return;
     Target& target = found->second;
     target.is_pausing = false;
-    if (target.is_retired && !target.is_configured && target.records.empty() &&
-        target.held.empty() && !target.is_dialling && !has_session(target.node)) {
+    if (target.is_retired && !target.is_wanted() && target.held.empty() && !target.is_dialling &&
+        !has_session(target.node)) {
         out_.forget_address(address);
         targets_.erase(found);
     } else if (!has_session(target.node)) {
@@ -223,9 +228,10 @@ bool Routes::on_answer(const std::string& address, NodeId node,
     CNB_CHECK(target.is_dialling);
     if (target.is_detour() && target.node != node) return false;
     target.is_dialling = false;
-    target.node = target.last_node = node;
+    target.awaits_return = false;
     target.failures = 0;
     accept();
+    target.node = target.last_node = node;
     release(target);
     return true;
 }
@@ -245,7 +251,7 @@ void Routes::on_failure(const std::string& address, const std::string& why) {
     release(target);
     if (target.failures > kAttemptsWithoutLog)
         drop_records(target, [](NodeId node) { return !node.has_log(); });
-    if (target.is_configured || !target.records.empty() || is_closing_) return dial_later(target);
+    if (target.is_wanted() || is_closing_) return dial_later(target);
     // The first node of a detour may have the same address, and is being dialled there now.
     if (target.is_dialling) return;
     out_.forget_address(address);

@@ -60,9 +60,9 @@ class Routes {
     void add(const std::string& address);
     // The first step of its removal refuses calls, and returns the node that has answered there
     // last. The result is empty if the address is not configured. The second step ends the
-    // attempts.
+    // attempts. If the node `may_be_in_doubt`, they end after its next answer.
     std::optional<NodeId> retire(const std::string& address);
-    void remove(const std::string& address);
+    void remove(const std::string& address, bool may_be_in_doubt);
     // No attempt begins after this.
     void close() { is_closing_ = true; }
 
@@ -101,7 +101,9 @@ class Routes {
         bool is_pausing = false;
         bool is_retired = false;
         NodeId last_node = {};  // It stays set when the session is lost.
+        bool awaits_return = false;
 
+        bool is_wanted() const { return is_configured || awaits_return || !records.empty(); }
         bool is_detour() const { return !route.empty(); }
     };
 

@@ -21,6 +21,15 @@ v1::Packet ready_packet(bool drains) {
     return packet;
 }
 
+// A process that has the file of an earlier one proves that the earlier one has ended. An older
+// release does not name its file, and etcd admits only one process for each id.
+bool is_successor(const Peer& peer, const Peer& earlier) {
+    return peer.life.incarnation > earlier.life.incarnation &&
+           (peer.file == earlier.file || peer.file == 0 || earlier.file == 0 ||
+            (peer.register_id != 0 && peer.register_id == earlier.register_id) ||
+            mutant(Mutant::other_file_is_restart));
+}
+
 }  // namespace
 
 // --- New sessions -------------------------------------------------------------------------------
@@ -156,21 +165,26 @@ bool Sessions::is_taken(const NodeLife& life) const {
     return !life.node.has_log() && line != lines_.end() && line->second.peer.life != life;
 }
 
-// A restarted node may replace its session, but it always has a higher incarnation. If that one is
-// in fact a second node, the first is refused when it reconnects.
+// A pool that has moved is refused until the session with its old process has ended.
 Result<void> Sessions::check_unique(const Peer& peer) {
-    const auto found = lines_.find(peer.life.node);
-    const Line* const line = found == lines_.end() ? nullptr : &found->second;
-    const bool is_second =
-        line != nullptr && line->peer.salt != peer.salt && !mutant(Mutant::duplicate_id_accepted) &&
-        (line->session != kNoSession ? line->peer.life.incarnation >= peer.life.incarnation
-                                     : line->peer.life == peer.life);
-    if (!is_second && peer.life.node != self_.life.node) return {};
-    return out_.refuse(
-        node::Refused::identity, Errc::invalid_argument,
-        "two nodes have the same id " + text_of(peer.life.node) +
-            ": each needs its own id (NodeOptions::id, which defaults to 1) and its own pool; a "
-            "recreated pool must be opened as restored");
+    const NodeId node = peer.life.node;
+    const Peer* holder = node == self_.life.node ? &self_ : nullptr;
+    if (const auto found = lines_.find(node); found != lines_.end()) {
+        const Line& line = found->second;
+        if (line.peer.salt != peer.salt && !mutant(Mutant::duplicate_id_accepted) &&
+            (line.session != kNoSession ? !is_successor(peer, line.peer)
+                                        : line.peer.life == peer.life))
+            holder = &line.peer;
+    }
+    if (holder == nullptr && !out_.awaits_other_pool(peer)) return {};
+    const std::string why =
+        "two nodes have the same id " + text_of(node) +
+        ": each needs its own id (NodeOptions::id, which defaults to 1) and its own pool; a "
+        "recreated pool must be opened as restored" +
+        (holder == nullptr ? ". Transactions are still open with the first pool" : "");
+    const bool is_late_packet = holder != nullptr && peer.file != 0 && peer.file == holder->file;
+    if (!is_late_packet) out_.on_duplicate(peer, why);
+    return out_.refuse(node::Refused::identity, Errc::invalid_argument, why);
 }
 
 // The messages that have waited for an earlier session are lost with it.
@@ -185,6 +199,9 @@ void Sessions::take(SessionId id, State& state) {
     post_all(std::exchange(line.held, {}));
     state.stage = State::Stage::taken;
     line.session = id;
+    // The addresses at which an earlier process has answered need not lead to this one.
+    if (line.peer.life && line.peer.life != state.peer.life && !mutant(Mutant::address_follows_id))
+        routes_.dial_again(node);
     line.peer = state.peer;
     line.is_ready = state.address.empty();
     line.drains = false;

@@ -17,7 +17,6 @@
 #include <array>
 #include <chrono>
 #include <filesystem>
-#include <fstream>
 #include <mutex>
 #include <optional>
 #include <utility>
@@ -50,8 +49,7 @@ pid_t process_with_thread = 0;
 
 // The peer looks this process up in /proc, and sends wake-ups to an abstract Unix socket.
 std::string machine_and_namespaces() {
-    std::string text;
-    std::ifstream("/proc/sys/kernel/random/boot_id") >> text;
+    std::string text = os::boot_id();
     std::error_code ignored;
     for (const char* name : {"/proc/self/ns/pid", "/proc/self/ns/net", "/proc/self/ns/ipc"})
         text += std::filesystem::read_symlink(name, ignored).string();

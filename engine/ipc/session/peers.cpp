@@ -42,6 +42,10 @@ void Peers::open(node::Manager& manager, Executor& executor, Setup setup) {
     setup.self.life = manager.life();
     setup.self.can_coordinate = manager.can_coordinate();
     setup.self.restored = manager.restore_check().restored();
+    if (manager.node_log().has_pool()) {
+        setup.self.pool = manager.node_log().pool().short_id();
+        setup.self.file = manager.node_log().pool().file_id();
+    }
     std::vector<AddressRecord> logged;
     for (const auto& [lsn, bytes] : manager.node_log().metadata(node::kAddress))
         if (auto record = node::decode_address(bytes))
@@ -52,6 +56,7 @@ void Peers::open(node::Manager& manager, Executor& executor, Setup setup) {
     setup_ = std::move(setup);
     outbox_.emplace(manager.life().node, std::bind_front(&Host::post, &host_),
                     std::bind_front(&Peers::introduce, this));
+    pools_.emplace(manager.node_log());
     core_.emplace(setup_.self, setup_.peers_only, static_cast<SessionEffects&>(*this));
     core_->routes().open(setup_.addresses, logged);
 }
@@ -211,6 +216,18 @@ void Peers::start_timer(milliseconds time, SessionTimer timer) {
 void Peers::on_taken(SessionId id, const Peer& peer) {
     SessionSlot& slot = *slots_.at(id);
     slot.channel = host_.on_session(slot.session, peer);
+    perhaps_in_doubt_.erase(peer.life.node);  // It will inquire.
+}
+
+void Peers::on_duplicate(const Peer& peer, const std::string& why) {
+    constexpr size_t kRememberedMax = 1024;
+    if (reported_duplicates_.size() == kRememberedMax) reported_duplicates_.clear();
+    if (reported_duplicates_.insert(peer.salt).second)
+        executor_->run_soon([manager = manager_, why] { manager->reporter().alarm(why); });
+}
+
+bool Peers::awaits_other_pool(const Peer& peer) const {
+    return pools_->is_unrelated(peer) && manager_->remote().transactions_with(peer.life.node) != 0;
 }
 
 void Peers::meet(Meeting meeting) {
@@ -231,6 +248,7 @@ void Peers::run_meeting(const Meeting& meeting) {
     const auto evidence =
         met ? manager_->restore_check().on_session(peer.life, peer.restored) : std::nullopt;
     const Lock lock(mutex_);
+    if (met) pools_->remember(peer);
     if (const auto slot = slots_.find(meeting.session); met && slot != slots_.end())
         slot->second->is_known = true;
     if (core_->on_met(meeting, met) && evidence) {
@@ -259,8 +277,11 @@ void Peers::lose(SessionId id, const NodeLife& peer) {
     if (slot) slot->is_known = false;
     executor_->run_soon([this, slot, peer] {
         if (slot) const std::lock_guard last_visitor_has_left(slot->visit);
+        const bool was_busy =
+            peer.node.has_log() && manager_->remote().transactions_with(peer.node) != 0;
         manager_->remote().peer_lost(peer);
         const Lock lock(mutex_);
+        if (was_busy) perhaps_in_doubt_.insert(peer.node);
         core_->on_lost(peer.node);
         changed_.notify_all();
     });
@@ -278,6 +299,9 @@ void Peers::undelivered(std::vector<Letter> letters) {
 void Peers::send(NodeId to, const commit::Message& message, uint64_t key) {
     Lock lock(mutex_);
     if (!core_) return;  // The manager repeats its messages to each node that it meets.
+    if (const auto* const ended = std::get_if<commit::Ended>(&message);
+        ended != nullptr && ended->outcome == Outcome::aborted && to.has_log())
+        perhaps_in_doubt_.insert(to);
     if (const Sessions::Met met = core_->met(to); met.is_ready) {
         const std::shared_ptr<Channel> channel = slots_.at(met.session)->channel;
         if (channel->has_unsent_requests() &&
@@ -342,17 +366,23 @@ Result<void> Peers::remove(const std::string& address) {
     const Error removed = not_configured(address).value();
     arrivals_.end_if([&](const auto& one) { return one == address; }, &removed);
     lock.unlock();
-    if (const size_t open = manager_->remote().transactions_with(*node); open != 0)
+    // If no node has answered since the restart, any that is absent may be there.
+    const bool is_unknown =
+        *node == NodeId{} && manager_->node_log().has_pool() && manager_->life().incarnation > 1;
+    node::Remote& remote = manager_->remote();
+    const NodeId there = is_unknown ? remote.absent_awaited_node().value_or(NodeId{}) : *node;
+    if (const size_t open = there == NodeId{} ? 0 : remote.transactions_with(there); open != 0)
         return fail(Errc::working, std::to_string(open) + " transactions with node " +
-                                       text_of(*node) + " have not ended: remove '" + address +
+                                       text_of(there) + " have not ended: remove '" + address +
                                        "' again later, or forget the node if it is gone for good");
     lock.lock();
-    core_->routes().remove(address);
+    core_->routes().remove(address, is_unknown || perhaps_in_doubt_.contains(*node));
     return {};
 }
 
 void Peers::give_up(NodeId node) {
     const Lock lock(mutex_);
+    perhaps_in_doubt_.erase(node);
     if (core_) core_->routes().give_up(node);
 }
 

@@ -356,6 +356,7 @@ void Cluster::hear_alarm(Member& member, const std::string& what) {
     const auto says = [&](std::string_view words) { return what.find(words) != std::string::npos; };
     const bool is_restored = counts_.paths.contains("a pool is restored");
     const bool is_written_off = counts_.paths.contains("writes off a node");
+    if (counts_.paths.contains("a second node has an id") && says("have the same id")) return;
     if (is_restored && says("restored from")) return take("a copy misses a vote");
     if ((is_restored || is_written_off) && says("an operator has to decide")) {
         take("nobody knows the outcome");

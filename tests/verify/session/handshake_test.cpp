@@ -34,6 +34,7 @@ class Script final : private SessionEffects {
 
     Sessions core;
     bool lacks_memory = false;  // For the next packet.
+    int duplicates = 0;
     std::vector<SessionId> dialled;
     std::map<SessionId, std::string> ended;
     std::map<SessionId, v1::Packet> last_sent;
@@ -60,6 +61,8 @@ class Script final : private SessionEffects {
     void drop_address_record(Lsn /*record*/) override {}
     void notice(const std::string& /*text*/) override {}
     void count_refusal(node::Refused /*why*/, const Error& /*error*/) override {}
+    void on_duplicate(const Peer& /*peer*/, const std::string& /*why*/) override { ++duplicates; }
+    bool awaits_other_pool(const Peer& /*peer*/) const override { return false; }
     bool is_congested(SessionId /*id*/) const override { return false; }
     bool is_genuine(SessionId /*id*/, const Peer& /*peer*/) const override { return true; }
     bool may_dial(const std::string& /*address*/) const override { return true; }
@@ -94,6 +97,37 @@ TEST(SessionRule, ARestartedNodeReplacesItsSession) {
     const SessionId second = script.accept({.life = {{2}, 2}, .salt = 9});
     EXPECT_EQ(script.ended[first], "replaced by a new session");
     EXPECT_EQ(script.core.met({2}).session, second);
+}
+
+TEST(SessionRule, OnlyAProcessOnTheSameFileIsARestart) {
+    expect_rule(Mutant::other_file_is_restart, [](Script& script) {
+        script.accept({.life = {{2}, 1}, .salt = 2, .file = 5});
+        const SessionId restarted = script.accept({.life = {{2}, 2}, .salt = 3, .file = 5});
+        script.accept({.life = {{2}, 1}, .salt = 2, .file = 5});  // Its packets are late.
+        script.accept({.life = {{2}, 3}, .salt = 4, .file = 6});
+        return script.core.met({2}).session == restarted && script.duplicates == 1;
+    });
+}
+
+TEST(SessionRule, AProcessThatEtcdHasAdmittedReplacesTheSession) {
+    Script script;
+    script.accept({.life = {{2}, 1}, .salt = 2, .register_id = 7, .file = 5});
+    const SessionId id = script.accept({.life = {{2}, 2}, .salt = 3, .register_id = 7, .file = 6});
+    EXPECT_EQ(script.core.met({2}).session, id);
+}
+
+// An older release names no file, so its duplicate passes for a restart.
+TEST(SessionRule, AnAddressLeadsOnlyToTheProcessThatHasAnsweredThere) {
+    expect_rule(Mutant::address_follows_id, [](Script& script) {
+        Routes& routes = script.core.routes();
+        routes.open({"east", "west"}, {});
+        script.core.on_packet(script.dialled.at(0), hello_of(kSecond, 1), true);
+        script.settle();
+        script.core.on_packet(script.dialled.at(1), hello_of({.life = {{2}, 2}}, 2), true);
+        script.settle();
+        return routes.status_of("east").node == NodeId{} &&
+               routes.status_of("west").node == NodeId{2};
+    });
 }
 
 // Both have opened one. That of the lower node stays, even if the other's Ready comes last.

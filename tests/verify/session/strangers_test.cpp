@@ -144,6 +144,7 @@ TEST_F(Strangers, OneThatCannotBeUnderstoodIsToldWhy) {
     };
     EXPECT_TRUE(contains(refusal(hello_with_versions(2, 2)), "one side supports 2 to 2"));
     EXPECT_TRUE(contains(refusal(hello({{0}, 1})), "invalid node id"));
+    cluster().take("a second node has an id");
     EXPECT_TRUE(contains(refusal(hello({{2}, 1})), "two nodes have the same id 2"));
     EXPECT_TRUE(contains(refusal(ready()), "must begin with a hello"));
 }
@@ -167,6 +168,7 @@ TEST_F(Strangers, ASecondNodeWithOneIdIsRefusedDuringAndAfterTheFirstOnesSession
     open({{1, 2}});
     const Tid tid = work({{1}, 1, {{{2}}}});
     const NodeLife first = member(1).life();
+    cluster().take("a second node has an id");
     for (const bool is_first_up : {true, false}) {
         Line& second = dial(2);
         EXPECT_FALSE(second.opens_as(first));
