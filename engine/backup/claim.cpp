@@ -6,11 +6,11 @@ namespace cinnabar::backup {
 
 namespace {
 
-// A restore or a copy gives a pool a new id, and the pool remembers the old one. The points decide,
-// because a copy of the folder may have nothing else.
+// A restore or a copy gives a pool a new id, and the pool remembers the old ones. The points
+// decide, because a copy of the folder may have nothing else.
 void require_related(const Folder& folder, const Listing& listing, const format::Superblock& pool) {
     const auto is_related = [&](const format::PoolId& id) {
-        return id == pool.pool_id || id == pool.copied_from;
+        return std::ranges::count(format::ancestry_of(pool), id) != 0;
     };
     bool is_foreign = false;
     const auto is_wanted = [&](const Manifest& manifest) {

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <array>
 #include <charconv>
+#include <cinttypes>
 #include <cstdio>
 #include <ctime>
 #include <tuple>
@@ -40,6 +41,7 @@ constexpr uint64_t kManifestBytesMax = uint64_t{1} << 32;
 constexpr std::string_view kStampShape = "00000000T000000.000000Z";
 constexpr size_t kStampBytes = kStampShape.size();
 constexpr const char* kUpToDateFile = "up-to-date";
+constexpr size_t kNumberBytes = 17;  // In that file: 16 hexadecimal digits and a separator.
 
 // As in "20260314T092653.589793Z". Some file systems and object stores dislike a colon.
 std::string stamp_of(Time time) {
@@ -250,18 +252,29 @@ Result<os::File> Folder::open_or_create(const std::filesystem::path& path) const
 }
 
 // The file is written in place, so that a reader never finds it empty.
-void Folder::note_up_to_date(Time point, Time clock) const {
-    const std::string text = stamp_of(point) + stamp_of(clock) + '\n';
+void Folder::write_heartbeat(const Heartbeat& heartbeat) const {
+    std::array<char, 2 * kNumberBytes + 1> numbers = {};
+    std::snprintf(numbers.data(), numbers.size(), "%016" PRIx64 " %016" PRIx64 "\n",
+                  heartbeat.pool_file, heartbeat.sound_files);
+    const std::string text =
+        stamp_of(heartbeat.point) + stamp_of(heartbeat.clock) + '\n' + numbers.data();
     if (const auto file = open_or_create(root_ / kUpToDateFile))
         std::ignore = file->write(0, std::as_bytes(std::span(text)));
 }
 
-std::optional<Time> Folder::up_to_date_at(Time point) const {
-    const auto stamps = os::File::open_quietly(root_ / kUpToDateFile)
-                            .read_value<std::array<char, 2 * kStampBytes>>(0);
-    if (!stamps) return {};
-    std::string_view text(stamps->data(), stamps->size());
-    return take_stamp(text) == point ? take_stamp(text) : std::nullopt;
+Heartbeat Folder::read_heartbeat() const {
+    std::array<char, 2 * (kStampBytes + kNumberBytes)> bytes = {};
+    std::ignore = os::File::open_quietly(root_ / kUpToDateFile)
+                      .read(0, std::as_writable_bytes(std::span(bytes)));
+    std::string_view text(bytes.data(), bytes.size());
+    const std::optional<Time> point = take_stamp(text), clock = take_stamp(text);
+    if (!point || !clock) return {};
+    Heartbeat heartbeat{*point, *clock};
+    for (uint64_t* const number : {&heartbeat.pool_file, &heartbeat.sound_files}) {
+        std::from_chars(text.data() + 1, text.data() + kNumberBytes, *number, 16);
+        text.remove_prefix(kNumberBytes);
+    }
+    return heartbeat;
 }
 
 bool MissingPieces::operator()(const Piece& piece) {

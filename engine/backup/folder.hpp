@@ -42,6 +42,14 @@ struct Listing {
     Time clock_of(Time point) const { return clocks.contains(point) ? clocks.at(point) : point; }
 };
 
+// What the last run of a backup has found. Releases up to 0.4.0 record only the two times.
+struct Heartbeat {
+    Time point = 0;  // It still had all of the pool when the clock showed `clock`.
+    Time clock = 0;
+    uint64_t pool_file = 0;    // As os::File::identity.
+    uint64_t sound_files = 0;  // As SoundFiles::digest.
+};
+
 class Folder {
   public:
     // It also takes the name of the directory of points, or of an archive within the folder.
@@ -75,10 +83,10 @@ class Folder {
     // systems cannot create a file otherwise.
     Result<os::File> open_or_create(const std::filesystem::path& path) const;
 
-    // Records that the point still had all of the pool when the clock showed `clock`. A failure
-    // only makes the lag of the backup seem larger.
-    void note_up_to_date(Time point, Time clock) const;
-    std::optional<Time> up_to_date_at(Time point) const;
+    // A failure only makes the lag seem larger, and the next backup read more.
+    void write_heartbeat(const Heartbeat& heartbeat) const;
+    // It is all zeros if there is none. A later listing has its point, or a newer one.
+    Heartbeat read_heartbeat() const;
 
   private:
     std::filesystem::path root_;

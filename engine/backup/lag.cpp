@@ -42,12 +42,17 @@ BackupLag lag_of(const std::filesystem::path& path, const Folder& folder,
         throw_error(Errc::not_found, "the newest point of " + quoted(folder.root()) +
                                          " is of another pool than " + quoted(path) +
                                          "; check the paths, or run a backup");
-    const std::optional<Time> confirmed = folder.up_to_date_at(*newest);
+    // The backup may be following a clone, as in another container of the same image.
+    const Heartbeat heartbeat = folder.read_heartbeat();
+    const bool is_confirmed =
+        heartbeat.point == *newest &&
+        (heartbeat.pool_file == 0 || heartbeat.pool_file == pool.file_identity());
     const auto changed = caught([&] { return has_changed(pool, point); });
     // Only a writer that changes the pool can overtake the comparison.
     if (!changed && changed.error().code != Errc::below_low_water) throw changed.error();
     BackupLag report{point_time(*newest), changed.value_or(true), {}, left_out_of(point.pool())};
-    const Time now = clock_now(), since = confirmed.value_or(listing.clock_of(*newest));
+    const Time now = clock_now(),
+               since = is_confirmed ? heartbeat.clock : listing.clock_of(*newest);
     // A small difference may be that between the clocks of two machines.
     constexpr Time kSkewMax = 2 * kSecond;
     if (!report.is_behind || since <= now + kSkewMax)

@@ -135,11 +135,14 @@ bool LivePool::has_gone_back() {
 }
 
 Snapshot LivePool::take_snapshot(const PoolState* saved) {
-    if (!source_->view().check_not_replaced(true))
+    // A writer may cause the copy-up between these checks.
+    const bool is_same_file = source_->view().check_not_replaced(true).has_value();
+    const bool is_copied_up = source_->view().maps_lower_layer();
+    if (!is_same_file && !is_copied_up)
         throw_error(Errc::replaced, "the pool " + quoted(path_) +
                                         " was removed or replaced; restore it, or start the backup "
                                         "again for the new file");
-    if (run_ == UINT64_MAX || has_gone_back()) reopen();
+    if (is_copied_up || run_ == UINT64_MAX || has_gone_back()) reopen();
     auto snapshot = caught([this] { return read_snapshot(); });
     if (snapshot || snapshot.error().code != Errc::corrupt || saved == nullptr)
         return value_of(std::move(snapshot));

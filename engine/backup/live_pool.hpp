@@ -43,6 +43,7 @@ class LivePool {
     LivePool(const std::filesystem::path& path, std::chrono::milliseconds lock_timeout);
 
     const std::filesystem::path& path() const { return path_; }
+    uint64_t file_identity() const { return source_->view().file_identity(); }
     format::Superblock superblock() const;
     std::optional<log::Archive> archive() const;
 

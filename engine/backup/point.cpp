@@ -154,6 +154,14 @@ std::optional<Time> last_complete_point(const Folder& folder, std::span<const Ti
     return last;
 }
 
+Error newest_point_missing(const Folder& folder, Time point) {
+    return fail(Errc::not_found,
+                quoted(folder.manifest_path(point)) +
+                    " is missing, so the folder is incomplete and lacks the newest "
+                    "records; if it is a copy, copy it again")
+        .value();
+}
+
 void verify_pieces(const Folder& folder, std::span<const Piece> pieces, const BulkRunner& runner,
                    const std::function<void(const Piece&, const Error&)>& report) {
     const auto read = [&](size_t item) {

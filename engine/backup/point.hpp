@@ -79,6 +79,9 @@ void for_each_complete_point(const Folder& folder, std::span<const Time> points,
 // The newest of the points that lacks no file. It does not read the data.
 std::optional<Time> last_complete_point(const Folder& folder, std::span<const Time> points);
 
+// Says that the folder lacks the point which its heartbeat names.
+Error newest_point_missing(const Folder& folder, Time point);
+
 // Reads and checks the pieces, and calls `report` for those that fail.
 void verify_pieces(const Folder& folder, std::span<const Piece> pieces, const BulkRunner& runner,
                    const std::function<void(const Piece&, const Error&)>& report);

@@ -100,17 +100,34 @@ Time keeping_regions(const Folder& folder, std::span<const Time> points, Time ol
 }
 
 // A gap that is longer than the kept span may be a jump of the clock. Then the points before it are
-// younger than they seem. Returns the sentence that says so.
-std::optional<std::string> find_gap(const Listing& listing, std::span<const Time> points,
-                                    std::span<const Time> times, Time oldest_wanted, Time span) {
-    for (size_t index = 1; index < points.size() && span != 0; ++index)
-        if (points[index] > oldest_wanted && times[index] - times[index - 1] > span)
-            return "nothing is deleted, because no point was made between " +
-                   text_of(listing.clock_of(points[index - 1])) + " and " +
-                   text_of(listing.clock_of(points[index])) +
-                   ", which is longer than the time to keep. If the clock was right, prune across "
-                   "the gap (--across-gaps)";
-    return {};
+// younger than they seem. Returns the index of the point before each such gap.
+std::vector<size_t> long_gaps(std::span<const Time> times, Time span) {
+    std::vector<size_t> gaps;
+    for (size_t index = 1; index < times.size() && span != 0; ++index)
+        if (times[index] - times[index - 1] > span) gaps.push_back(index - 1);
+    return gaps;
+}
+
+std::string note_of_gap(const Listing& listing, size_t index) {
+    return "nothing is deleted, because no point was made between " +
+           text_of(listing.clock_of(listing.points[index])) + " and " +
+           text_of(listing.clock_of(listing.points[index + 1])) +
+           ", which is longer than the time to keep. If the clock was right, prune across the gap "
+           "(--across-gaps)";
+}
+
+// What a prune deletes if it keeps a point.
+struct Cut {
+    Point oldest;
+    Paths paths;
+};
+
+Cut cut_before(const Folder& folder, const Listing& listing, Time oldest) {
+    Cut cut{load_point(folder, oldest), {}};
+    const Manifest first = folder.read_manifest(cut.oldest.full_time());
+    cut.paths = files_before(folder, listing, first);
+    add_archived_segments(folder, first.pool, cut.paths);
+    return cut;
 }
 
 PruneReport prune(const Folder& folder, std::chrono::seconds keep, const PruneOptions& options) {
@@ -134,26 +151,33 @@ PruneReport prune(const Folder& folder, std::chrono::seconds keep, const PruneOp
         folder, points.first(static_cast<size_t>(after_cutoff - times.begin())));
     if (!oldest_wanted) return report;
 
-    const Point point = load_point(folder, keeping_regions(folder, points, *oldest_wanted, report));
-    const Manifest first = folder.read_manifest(point.full_time());
-    Paths paths = files_before(folder, listing, first);
-    add_archived_segments(folder, first.pool, paths);
-    if (auto gap = find_gap(listing, points, times, *oldest_wanted, span);
-        gap && !options.across_gaps && !paths.empty()) {
-        report.is_stopped_by_gap = true;
-        report.notes.push_back(std::move(*gap));
-        return report;
+    const Time oldest = keeping_regions(folder, points, *oldest_wanted, report);
+    Cut cut = cut_before(folder, listing, oldest);
+    const std::vector<size_t> gaps = long_gaps(times, span);
+    const auto doubtful =
+        std::ranges::find_if(gaps, [&](size_t index) { return points[index] >= *oldest_wanted; });
+    if (doubtful != gaps.end() && !options.across_gaps && !cut.paths.empty()) {
+        // A pool that is idle each night has many such gaps. Either of two covers the span.
+        const size_t earlier_points = doubtful == gaps.begin() ? 0 : doubtful[-1] + 1;
+        const auto earlier = last_complete_point(folder, points.first(earlier_points));
+        if (earlier) cut = cut_before(folder, listing, std::min(oldest, *earlier));
+        if (!earlier || cut.paths.empty()) {
+            report.is_stopped_by_gap = true;
+            report.notes.push_back(note_of_gap(listing, *doubtful));
+            return report;
+        }
     }
-    report.first_kept = point_time(first.time);
+    const Time first_kept = cut.oldest.full_time();
+    report.first_kept = point_time(first_kept);
     report.points_kept = static_cast<uint64_t>(
-        listing.points.end() - std::ranges::lower_bound(listing.points, first.time));
-    report.deleted = std::move(paths);
+        listing.points.end() - std::ranges::lower_bound(listing.points, first_kept));
+    report.deleted = std::move(cut.paths);
     if (report.deleted.empty() && !os::status_of(folder.pruning_path())) return report;
-    require_restorable(folder, point, options.runner);
+    require_restorable(folder, cut.oldest, options.runner);
     for (const std::filesystem::path& path : report.deleted)
         if (const auto status = os::status_of(path))
             report.bytes_deleted += static_cast<uint64_t>(status->st_size);
-    if (!options.dry_run) delete_files(folder, first.time, report.deleted);
+    if (!options.dry_run) delete_files(folder, first_kept, report.deleted);
     return report;
 }
 

@@ -5,6 +5,7 @@
 #include "backup/continuation.hpp"
 #include "backup/node_regions.hpp"
 #include "backup/outside_data.hpp"
+#include "backup/sound_files.hpp"
 
 namespace cinnabar {
 
@@ -39,30 +40,51 @@ class Updater {
         const auto any = [](const Manifest&) { return true; };
         if (auto sound = folder_.find_newest(listing_.points, any)) known_ = std::move(sound->pool);
         listing_ = {};
-        load_newest();
+        load_newest(folder_.read_heartbeat().sound_files);
     }
 
     BackupReport update() {
         claim_.require_intact();
         const Time began = clock_now();
         const NodeRegions regions(node_);
-        if (last_ && epoch_ && began - checked_at_ > kFilesCheckedEvery) load_newest();
-        auto report = log::beside_writer([&] { return caught([&] { return attempt(regions); }); },
-                                         "make the folder its archive (cinnabar archive)");
-        if (!report) throw with_remedy(std::move(report.error()));
-        folder_.note_up_to_date(newest_, began);
-        return std::move(*report);
+        const bool is_first = !epoch_;
+        if (last_ && !is_first &&
+            (sound_.count() <= kFewFiles || began - checked_at_ > kFilesCheckedEvery))
+            load_newest();
+        BackupReport report = add_point(regions);
+        // A disk can corrupt a file without a change of its status.
+        if (is_first && !report.is_new) {
+            sound_.forget();
+            load_newest();
+            if (!last_) report = add_point(regions);
+        }
+        folder_.write_heartbeat({newest_, began, pool_.file_identity(), sound_.digest()});
+        return report;
     }
 
   private:
-    // A point is useless without the files of earlier ones, which another program may delete.
+    // A point is useless without the files of earlier ones, which another program may delete or
+    // change. A few files are looked at in each update.
+    static constexpr size_t kFewFiles = 256;
     static constexpr Time kFilesCheckedEvery = 60 * kSecond;
 
+    BackupReport add_point(const NodeRegions& regions) {
+        auto report = log::beside_writer([&] { return caught([&] { return attempt(regions); }); },
+                                         "make the folder its archive (cinnabar archive)");
+        if (!report) throw with_remedy(std::move(report.error()));
+        return std::move(*report);
+    }
+
     // Only the folder's newest point is continued, because pruning always keeps that one.
-    void load_newest() {
+    void load_newest(uint64_t sound_files = 0) {
         checked_at_ = clock_now();
         if (newest_ == 0) return;
-        auto loaded = caught([this] { return load_point(folder_, newest_); });
+        auto loaded = caught([&] {
+            Point point = load_point(folder_, newest_);
+            if (point.pool().id == pool_.superblock().pool_id)
+                sound_.verify(point, sound_files, runner_);
+            return point;
+        });
         if (!loaded && !is_incomplete(loaded.error()) && loaded.error().code != Errc::corrupt)
             throw loaded.error();
         last_.reset();
@@ -251,6 +273,7 @@ class Updater {
         if (manifest.is_skewed) report.notes.emplace_back(kSkewedNote);
         Point point = std::exchange(last_, {}).value_or(Point());
         point.apply(folder_, std::move(manifest));
+        sound_.add_written(point);
         last_ = std::move(point);
     }
 
@@ -261,6 +284,7 @@ class Updater {
     Listing listing_;  // Only the constructor uses it.
     const Claim claim_;
     OutsideData outside_;
+    SoundFiles sound_{folder_};
     Time newest_ = 0;            // Of the folder, or 0.
     std::optional<Point> last_;  // That point, if it is complete and of this pool.
     // Why it is not.

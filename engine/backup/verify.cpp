@@ -76,6 +76,9 @@ class Verifier {
         for (const Break& one : breaks_)
             if (one.error.code != Errc::not_found || !was_pruned(one, now, is_pruning))
                 add_fault(folder_.manifest_path(one.previous), one.error, one.point);
+        if (now.points.empty() ? newest_made_ != 0 : newest_made_ > now.points.back())
+            add_fault(folder_.manifest_path(newest_made_),
+                      newest_point_missing(folder_, newest_made_), newest_made_);
         for (const auto& [path, fault] : faults_) {
             const bool is_given_up =
                 fault.needed_by < now.pruned_before() &&
@@ -182,6 +185,7 @@ class Verifier {
 
     const Folder& folder_;
     std::set<format::PoolId> pools_;
+    const Time newest_made_ = folder_.read_heartbeat().point;
     const Listing listing_;
     std::set<DataFile> named_;  // By any sound manifest.
     std::vector<Break> breaks_;

@@ -34,6 +34,13 @@ uint32_t superblock_sum(const Superblock& superblock) {
     return tail_sum(kSumSeed, superblock);
 }
 
+std::vector<PoolId> ancestry_of(const Superblock& pool) {
+    std::vector<PoolId> ids = {pool.pool_id, pool.copied_from};
+    for (const PoolId& id : pool.earlier_originals) ids.push_back(id);
+    std::erase(ids, PoolId{});
+    return ids;
+}
+
 Superblock superblock_of(const Catalogue& catalogue) {
     const Superblock a = catalogue.superblock_a;
     return a.sum == superblock_sum(a) ? a : catalogue.superblock_b;

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <optional>
 #include <span>
+#include <vector>
 
 #include "format/frame.hpp"
 #include "format/layout.hpp"
@@ -23,6 +24,8 @@ uint32_t mirror_row_sum(const MirrorRow& row);
 
 // Copy A if its checksum is right, and otherwise copy B.
 Superblock superblock_of(const Catalogue& catalogue);
+// The pool's id, and then those of the pools that it descends from, as far as it knows them.
+std::vector<PoolId> ancestry_of(const Superblock& pool);
 
 // --- registers ----------------------------------------------------------------------------------
 // Which register a slot belongs to is part of its sum: role * 2^16 + row.

@@ -66,7 +66,8 @@ struct Superblock {
     uint64_t max_pool_bytes = 0;  // The pool grows by itself up to this size.
     PoolId copied_from = {};      // Of a pool that a copy or a salvage made.
     uint64_t run = 0;             // The last open for writing (log/backup/runs.hpp), or 0.
-    std::array<uint8_t, 140> zero1 = {};
+    std::array<PoolId, 4> earlier_originals = {};  // Those of `copied_from`, the nearest first.
+    std::array<uint8_t, 76> zero1 = {};
     uint32_t sum = 0;  // CRC32C, seed 0xFFFFFFFF, of all bytes before it
     friend bool operator==(const Superblock&, const Superblock&) = default;
 };

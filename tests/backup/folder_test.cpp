@@ -67,12 +67,8 @@ TEST_F(Folders, VerifyNamesEachMissingOrCorruptFile) {
     const VerifyReport sound = must(verify_backup(folder_));
     ASSERT_TRUE(sound.faults.empty() && sound.ranges.size() == 1 && sound.ranges[0].points == 5);
     for (const fs::path& file : files()) {
-        const bool is_newest = file == files(".point").back();
         fs::rename(file, top_ / "kept");
-        if (is_newest)
-            EXPECT_TRUE(mentions(must(verify_backup(folder_)).notes, "newer than its last point"));
-        else
-            EXPECT_EQ(faulty_files(), std::set{file});
+        EXPECT_EQ(faulty_files(), std::set{file});
         overwrite(top_ / "kept", file);
         // Some bits of a compressed frame mean nothing, but those of a manifest or a record do.
         log_test::flip_byte(file, file.extension() == ".point" ? random() % fs::file_size(file)
@@ -209,6 +205,46 @@ TEST_F(Folders, ABackupCopiesAgainWhatTheFolderHasLost) {
     points_.clear();
     EXPECT_TRUE(mentions(add_point().notes, "is missing"));
     expect_all_points_restore();
+}
+
+TEST_F(Folders, ACopyThatLacksItsNewestPointSaysSo) {
+    make_points(2);
+    const fs::path manifest = files(".point").back();
+    fs::remove(manifest);
+    EXPECT_TRUE(mentions(must(verify_backup(folder_)).notes, "newer than its last point"));
+    fs::remove(files(".zst").back());
+    EXPECT_EQ(faulty_files(), std::set{manifest});
+    const RestorePointReport restored = must(restore());
+    EXPECT_TRUE(restored.points_skipped == 1 && mentions(restored.pool.notes, "is missing"));
+    EXPECT_EQ(must(restore({.until = restored.time})).points_skipped, 0U);
+}
+
+TEST_F(Folders, ABackupDoesNotBuildOnACorruptFile) {
+    append(100);
+    add_point();
+    for (const bool follows : {false, true})
+        for (const uint64_t new_records : {0, 5}) {
+            std::unique_ptr<Backup> follower;
+            if (follows) follower = std::make_unique<Backup>(must(Backup::open(pool_, folder_)));
+            EXPECT_FALSE(add_point(follower.get()).is_new);
+            std::this_thread::sleep_for(std::chrono::milliseconds(20));  // File times are coarse.
+            log_test::flip_byte(files(".zst").back(), 0);
+            if (new_records != 0) append(new_records);
+            points_.clear();
+            EXPECT_TRUE(mentions(add_point(follower.get()).notes, "is corrupt"));
+            expect_all_points_restore();
+        }
+}
+
+TEST_F(Folders, OnlyABackupWithNothingToCopyReadsUnchangedFiles) {
+    make_points(2);
+    for (const uint64_t new_records : {5, 0}) {
+        if (new_records != 0) append(new_records);
+        bool has_read = false;
+        must(back_up(pool_, folder_,
+                     {.runner = runner_with("verifying", [&] { has_read = true; })}));
+        EXPECT_EQ(has_read, new_records == 0);
+    }
 }
 
 TEST_F(Folders, ATimeSelectsTheLastPointThatIsNotLater) {

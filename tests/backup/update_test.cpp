@@ -202,6 +202,35 @@ TEST_F(Update, APoolThatWasRestoredTwiceGetsItsArchiveInTheFolder) {
     EXPECT_EQ(must(restore_point(folder_ / "points" / "", restored_)).time, time);
 }
 
+TEST_F(Update, APoolThatWasRestoredInSeveralStepsGoesOnInTheFolder) {
+    for (int losses = 0; losses < 2; ++losses) {
+        must(log().set_archive(folder_));
+        append(20);
+        EXPECT_TRUE(add_point().is_base);
+        log_.reset();
+        fs::remove(pool_);
+        must(restore());
+        must(restore_pool(restored_, folder_, top_ / "newer"));
+        must(copy_pool(top_ / "newer", pool_));
+        fs::remove(top_ / "newer");
+    }
+    EXPECT_TRUE(add_point().is_base);
+    expect_all_points_restore();
+}
+
+TEST_F(Update, ABackupOfACloneDoesNotHideTheLag) {
+    append(1);
+    log_.reset();
+    overwrite(pool_, top_ / "clone");
+    Backup follower = must(Backup::open(top_ / "clone", folder_));
+    must(follower.update());
+    append(1);
+    const std::chrono::milliseconds pause(300);
+    std::this_thread::sleep_for(pause);
+    must(follower.update());
+    EXPECT_GE(must(examine_backup(pool_, folder_)).lag, pause);
+}
+
 TEST_F(Update, DoesNotCreateAnArchiveThatIsGone) {
     must(log().set_archive(folder_));
     add_point();

@@ -8,7 +8,7 @@ import time
 import unittest
 from pathlib import Path
 
-from program import IO, TIMEOUT_S, ProgramTest
+from program import CORRUPT, IO, TIMEOUT_S, ProgramTest
 
 MANUAL = (Path(__file__).parent.parent.parent / "engine/doc/BACKUP.md").read_text().splitlines()
 
@@ -57,6 +57,8 @@ class Recipe(ProgramTest):
         self.assertEqual(self.code_of(copy), 0)
         before = self.dump()
         self.back_up(random.Random(1).randbytes(3 << 20).replace(b"\n", b" ") + b"\n")
+        self.assertEqual(self.code_of(self.words_of(" ".join([*copy[:2], "/mnt"]))), 0)
+        self.expect(CORRUPT, "backup", "--verify", self.far)
         known = set(self.far.glob("points/*"))
         slow = subprocess.Popen([*copy, "--bwlimit=10k"], env=self.environment,
                                 stderr=subprocess.DEVNULL, start_new_session=True)

@@ -191,6 +191,14 @@ class Clocks(BackupTest):
         self.back_up(369, 373)
         self.assertEqual(self.prune(373)["points_kept"], 3)
 
+    def test_a_pool_that_is_often_idle_is_pruned_up_to_the_gap_before_the_last(self):
+        self.back_up(-41, -40, -21, -20, -11, -10, -1, 0)
+        report = self.prune(0)
+        self.assertEqual((report["is_stopped_by_gap"], report["points_kept"]), (False, 5))
+        self.back_up(365)
+        self.prune(365)
+        self.assertEqual(self.last_record_on(-7), b"-10")
+
     def test_a_point_of_the_future_blocks_nothing(self):
         self.back_up(-20, -18, 365)
         self.assertEqual(self.prune(-17)["points_kept"], 3)

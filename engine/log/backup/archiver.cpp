@@ -38,9 +38,9 @@ bool is_backup_of_original(const std::filesystem::path& folder,
     const format::Superblock pool = format::superblock_of(catalogue);
     const auto found = Archive::in_folder(folder);
     return found && found->pool() != pool.pool_id && os::status_of(folder / kPointsDirectory) &&
-           (found->pool() == pool.copied_from ||
-            os::status_of(Archive::place_in(folder, pool.copied_from)) ||
-            os::status_of(Archive::place_in(folder, pool.pool_id)));
+           std::ranges::any_of(format::ancestry_of(pool), [&](const format::PoolId& id) {
+               return found->pool() == id || os::status_of(Archive::place_in(folder, id));
+           });
 }
 
 }  // namespace

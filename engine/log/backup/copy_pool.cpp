@@ -331,9 +331,13 @@ void store_tables(const PoolSurvey& survey, const pool::Space& fresh, uint32_t s
 void store_superblocks(const pool::Space& old, const PoolSurvey& survey, const pool::Space& fresh,
                        bool has_runs) {
     format::Superblock superblock = fresh.catalogue->superblock_a;
+    const format::Superblock original = format::superblock_of(*old.catalogue);
+    auto& earlier = superblock.earlier_originals;
     superblock.copied_from = old.id;
+    earlier.front() = original.copied_from;
+    std::copy_n(original.earlier_originals.begin(), earlier.size() - 1, earlier.begin() + 1);
     // A restored pool has more than the backup's run wrote.
-    if (!survey.archive) superblock.run = format::superblock_of(*old.catalogue).run;
+    if (!survey.archive) superblock.run = original.run;
     // A node may retain the record of a large checkpoint whose state it has released.
     for (const ResolvedStream& stream : survey.streams)
         has_runs |= stream.name().starts_with(format::kCheckpointStreamPrefix);

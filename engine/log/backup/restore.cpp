@@ -332,8 +332,14 @@ Result<void> continue_from_archive(const pool::Space& backup, const std::filesys
                                    const RestoreOptions& options, PoolSurvey& survey) {
     auto archive = Archive::in_folder(folder);
     if (!archive) return fail(std::move(archive.error()));
-    if (archive->pool() != backup.id &&
-        archive->pool() != format::superblock_of(*backup.catalogue).copied_from)
+    const format::PoolId original = format::superblock_of(*backup.catalogue).copied_from;
+    const auto fits = [&] { return archive->pool() == backup.id || archive->pool() == original; };
+    // In a backup's folder, a pool that was restored earlier has its archive in a directory.
+    for (const format::PoolId& id : {backup.id, original})
+        if (!fits())
+            if (auto within = Archive::in_folder(Archive::place_in(folder, id)))
+                archive = std::move(within);
+    if (!fits())
         return fail(Errc::invalid_argument, quoted(folder) +
                                                 " is the archive of another pool: the backup is "
                                                 "neither that pool nor a direct copy of it");

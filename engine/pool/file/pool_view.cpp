@@ -6,6 +6,7 @@
 #include "base/shared_word.hpp"
 #include "format/codec.hpp"
 #include "os/dax.hpp"
+#include "os/file_system.hpp"
 #include "pool/catalogue/superblock.hpp"
 #include "pool/catalogue/tables.hpp"
 #include "pool/file/blocks.hpp"
@@ -19,9 +20,18 @@ namespace {
 
 using Access = os::Mapping::Access;
 
+// On overlayfs, a descriptor that was opened before the file's copy-up maps the lower file for
+// ever. An open for writing causes the copy-up, so one comes first where that is permitted.
+Result<os::File> open_in_upper_layer(const std::filesystem::path& path) {
+    auto file = os::File::open(path, O_RDONLY);
+    const bool is_copied_up = file && os::file_system_of(file->descriptor()).name == "overlayfs" &&
+                              os::Descriptor::open(path, O_RDWR).valid();
+    return is_copied_up ? os::File::open(path, O_RDONLY) : file;
+}
+
 Result<void> open_to_read(const std::filesystem::path& path, os::File& opened) {
     if (os::is_file_or_dax_device(os::status_of(path)))
-        return os::File::open(path, O_RDONLY).map([&](const os::File& file) { opened = file; });
+        return open_in_upper_layer(path).map([&](const os::File& file) { opened = file; });
     return probe(path).and_then([&](const Probed&) -> Result<void> {
         return fail(Errc::io, quoted(path) + " was replaced while it was being opened; try again");
     });
@@ -222,9 +232,21 @@ uint64_t PoolView::file_bytes() const {
     return file_bytes_;
 }
 
+// Unlike the mapping, a read follows the copy-up. It comes first, because the run id only rises.
+bool PoolView::maps_lower_layer() const {
+    if (medium_.file_system != "overlayfs" || !first_run_id_) return false;
+    const auto offset = reinterpret_cast<const std::byte*>(&run_id_in(head_)) - head_;
+    const std::optional<uint64_t> in_file =
+        file_.read_value<uint64_t>(static_cast<uint64_t>(offset));
+    return in_file && *in_file > run_id();
+}
+
 Result<void> PoolView::check_not_replaced(bool needs_name) const {
     const auto own = file_.status();
     if (!own) return {};
+    if (maps_lower_layer())
+        return fail(Errc::replaced, "overlayfs has copied " + quoted(path_) +
+                                        " for a writer while it was being read; open it again");
     const auto named = os::status_of(absolute_path_);
     bool is_replaced = named ? !os::is_same_file(named, own) : needs_name && own->st_nlink == 0;
     if (const auto now = file_.read_value<format::Superblock>(catalogue_offset_)) {

@@ -41,8 +41,12 @@ class PoolView {
     // Why libpmemobj's bytes in the pool were refused, if the mirror has made up for that.
     const std::optional<Difference>& refusal() const { return refusal_; }
 
+    // Whether overlayfs has copied the file for a writer, whose changes this view cannot see. That
+    // happens only to a process that may not write the file.
+    bool maps_lower_layer() const;
+    uint64_t file_identity() const { return file_.identity(); }
     // Errors: replaced (another file has the pool's name, or has overwritten it; the pool has no
-    // name left, if `needs_name` is set).
+    // name left, if `needs_name` is set; maps_lower_layer()).
     Result<void> check_not_replaced(bool needs_name) const;
 
     // Afterwards space() returns the last space, whose memory is gone. Errors: replaced.

@@ -174,9 +174,9 @@ struct PruneReport {
 // complete point. If the folder is the pool's archive, it also deletes the archived segments that
 // are older than that. Durable at return, and safe to interrupt.
 // If that span reaches into a gap between two points that is longer than `keep`, the clock may have
-// jumped. Then nothing is deleted, unless `across_gaps` is set or `keep` is 0.
-// Errors: not_found (the folder has no point); invalid_argument (`keep` is negative); corrupt (the
-// oldest point that would be kept; nothing was deleted).
+// jumped. Then only what precedes an earlier such gap is deleted, unless `across_gaps` is set or
+// `keep` is 0. Errors: not_found (the folder has no point); invalid_argument (`keep` is negative);
+// corrupt (the oldest point that would be kept; nothing was deleted).
 Result<PruneReport> prune_backup(const std::filesystem::path& folder, std::chrono::seconds keep,
                                  const PruneOptions& options = {});
 
