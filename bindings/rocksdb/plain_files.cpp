@@ -5,8 +5,9 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <tuple>
 #include <utility>
+
+#include "os/file.hpp"
 
 namespace cinnabar::rocks {
 
@@ -56,7 +57,7 @@ void replace_file(const Path& path, const Path& like, const std::function<std::s
         check_call(file != nullptr, "create", draft);
         const int descriptor = ::fileno(file.get());
         if (struct stat model = {}; ::stat(like.c_str(), &model) == 0) {
-            std::ignore = ::fchown(descriptor, model.st_uid, model.st_gid);
+            os::File(descriptor, {}).take_owner_of(model);
             ::fchmod(descriptor, model.st_mode & 0666);
         }
         for (std::string piece; !(piece = next()).empty();)

@@ -97,6 +97,12 @@ Result<void> File::sync() const {
     return ::fdatasync(descriptor_) == 0 ? Result<void>() : failed_to("sync", path_);
 }
 
+bool File::take_owner_of(const struct stat& model) const {
+    const auto own = status();
+    return (own && own->st_uid == model.st_uid && own->st_gid == model.st_gid) ||
+           ::fchown(descriptor_, model.st_uid, model.st_gid) == 0;
+}
+
 Result<void> File::resize(uint64_t bytes) const {
     const uint64_t present = size();
     int number = bytes <= present ? 0 : is_allowed_size(bytes) ? EINTR : EFBIG;

@@ -84,6 +84,9 @@ class File {
         auto done = write(offset, std::as_bytes(std::span(&value, 1)));
         return done ? sync() : done;
     }
+    // Returns false if the system refuses. A hardened service may not even ask, so it makes no call
+    // if the file has that owner and group.
+    bool take_owner_of(const struct stat& model) const;
     // Cuts the file, or allocates blocks up to the new size.
     Result<void> resize(uint64_t bytes) const;
 

@@ -11,6 +11,7 @@
 #include "base/system_page.hpp"
 #include "os/extents.hpp"
 #include "os/file_system.hpp"
+#include "os/trial.hpp"
 
 namespace cinnabar::os {
 
@@ -99,7 +100,8 @@ class Reload {
         void* const base = ::mmap(nullptr, range.length_bytes, PROT_NONE, MAP_SHARED,
                                   file_.descriptor(), static_cast<off_t>(range.offset_bytes));
         if (base == MAP_FAILED) return failed_to("map", file_.path());
-        if (::mincore(base, range.length_bytes, cached.data()) != 0) std::ranges::fill(cached, 1);
+        if (!has_mincore_ || ::mincore(base, range.length_bytes, cached.data()) != 0)
+            std::ranges::fill(cached, 1);
         ::munmap(base, range.length_bytes);
         return cached;
     }
@@ -152,6 +154,8 @@ class Reload {
     const uint64_t page_bytes_;
     const std::unique_ptr<Piece> cached_ = std::make_unique_for_overwrite<Piece>();
     const std::unique_ptr<Piece> stored_ = std::make_unique_for_overwrite<Piece>();
+    // Without it, every page is compared with the device.
+    const bool has_mincore_ = survives_filter([] { ::mincore(nullptr, 0, nullptr); });
     std::vector<Extent> extents_;
     bool has_written_ = false;
 };

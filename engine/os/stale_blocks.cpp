@@ -45,9 +45,10 @@ Result<void> write_reserved_blocks_directly(const File& file, ByteRange range) {
     std::erase_if(extents, [](const Extent& extent) { return !extent.is_unwritten; });
     if (extents.empty()) return {};
     // Other threads use the file's own description, so that one cannot get the flag.
-    const Descriptor direct =
+    Descriptor direct =
         Descriptor::open("/proc/self/fd/" + std::to_string(file.descriptor()), O_RDWR | O_DIRECT);
-    if (!direct.valid()) return {};
+    if (!direct.valid()) direct = Descriptor::open(file.path(), O_RDWR | O_DIRECT | O_NONBLOCK);
+    if (!is_same_file(File(direct.get(), {}).status(), file.status())) return {};
     for (const Extent& extent : extents)
         if (auto done = write_again({direct.get(), file.path()}, extent); !done) return done;
     return {};

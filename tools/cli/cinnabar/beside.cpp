@@ -1,4 +1,5 @@
 // Verbs that are programs of their own, which stand beside this one: it hands over to them.
+#include <sys/auxv.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -42,7 +43,10 @@ bool is_program(int argc, char** argv) {
 ExitCode become_program(int argc, char** argv) {
     const bool is_node = needs_grpc(argc, argv);  // it has several verbs, and is told which
     std::error_code error;
-    const auto self = std::filesystem::read_symlink("/proc/self/exe", error);
+    auto self = std::filesystem::read_symlink("/proc/self/exe", error);
+    if (error)
+        self = std::filesystem::canonical(reinterpret_cast<const char*>(::getauxval(AT_EXECFN)),
+                                          error);
     const std::string path =
         (self.parent_path() / "cinnabar-").string() + (is_node ? "node" : argv[1]);
     std::vector<char*> words(argv + (is_node ? 0 : 1), argv + argc);
