@@ -1,6 +1,7 @@
 // What a Raft library does with its store, for two groups. Each run is a new term.
 // Usage: example_raft_log POOL
 #include <cinnabar/raft.hpp>
+#include <fstream>
 #include <iostream>
 
 using cinnabar::RaftChange;
@@ -8,7 +9,12 @@ using cinnabar::value_or_exit;
 
 int main(int argc, char** argv) {  // NOLINT(bugprone-exception-escape)
     if (argc != 2) return std::cerr << "usage: example_raft_log POOL\n", 1;
-    auto raft = value_or_exit(cinnabar::RaftLog::open(argv[1], {.member = "alpha"}));
+    // After the first start, a missing pool means that the member has forgotten its votes.
+    const std::string marker = std::string(argv[1]) + ".started";
+    const bool has_started = std::filesystem::exists(marker);
+    auto raft = value_or_exit(
+        cinnabar::RaftLog::open(argv[1], {.member = "alpha", .must_exist = has_started}));
+    std::ofstream(marker).close();
 
     const cinnabar::RaftGroup before = value_or_exit(raft.group(1));
     const uint64_t index = before.last_index + 1, term = before.last_term + 1;

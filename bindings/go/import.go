@@ -17,13 +17,15 @@ const (
 	importKey   = "cinnabar/import"
 	importBegun = "begun"
 	importDone  = "done"
+	// Its value is the fingerprint of the source. Release 0.4.0 did not store it.
+	sourceKey = "cinnabar/import-source"
 
 	importBatchBytes   = 1 << 20
 	importBatchEntries = 4096
 )
 
 func checkKey(key string) error {
-	if key == importKey {
+	if key == importKey || key == sourceKey {
 		return errorOf(ErrInvalid, "the key %q is reserved", key)
 	}
 	return nil
@@ -34,19 +36,31 @@ func checkKey(key string) error {
 // names those that the program has stored itself.
 //
 // The destination must be new: Import returns ErrImported after an earlier success, and ErrInUse
-// after any other write. After a crash or another error, call Import again. Until it succeeds, the
-// other methods may return ErrImportUnfinished.
+// after any other write, or if the source now has something that was not imported. After a crash or
+// another error, call Import again. Until it succeeds, the other methods may return
+// ErrImportUnfinished.
 //
 // If the source has a gap, which a snapshot leaves, only the entries after it are copied.
 func (s *Store) Import(logs raft.LogStore, stable raft.StableStore, ownKeys ...string) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	defer s.batch.clear()
-	if err := s.checkImportable(); err != nil {
-		return err
+	refusal := s.checkImportable()
+	isImported := errors.Is(refusal, ErrImported)
+	if refusal != nil && (!isImported || logs == nil || stable == nil) {
+		return refusal
 	}
 	source, err := readSummary(logs, stable, ownKeys)
 	if err != nil {
+		return err
+	}
+	if isImported {
+		if err := s.checkHasAllOf(source); err != nil {
+			return err
+		}
+		return refusal
+	}
+	if err := s.checkSource(source); err != nil {
 		return err
 	}
 	first, err := firstAfterGap(logs, source.last)
@@ -55,6 +69,7 @@ func (s *Store) Import(logs raft.LogStore, stable raft.StableStore, ownKeys ...s
 	}
 
 	s.batch.removeGroup().put(importKey, []byte(importBegun)).restartAt(first)
+	s.batch.put(sourceKey, []byte(source.fingerprint()))
 	if err := s.write(&s.batch); err != nil {
 		return err
 	}
@@ -94,6 +109,57 @@ func (s *Store) checkImportable() error {
 	}
 }
 
+func (s *Store) checkSource(source sourceSummary) error {
+	if source.ambiguousKey != "" {
+		return errorOf(ErrInvalid, "%q may be a number or 8 bytes, and the source stores numbers "+
+			"in another form: leave it out, and copy it with SetUint64 or Set", source.ambiguousKey)
+	}
+	earlier, err := s.pool.handle.value(s.group, sourceKey)
+	if err == nil && source.isEmpty() && string(earlier) != source.fingerprint() {
+		return errorOf(ErrInvalid,
+			"the source is empty, unlike that of the unfinished import: check its path")
+	}
+	return nil
+}
+
+// checkHasAllOf accepts an empty source, which a program opens once the old file is removed.
+func (s *Store) checkHasAllOf(source sourceSummary) error {
+	if source.isEmpty() {
+		return nil
+	}
+	imported, err := s.Get([]byte(sourceKey))
+	hasAll := string(imported) == source.fingerprint()
+	if err == ErrKeyNotFound {
+		hasAll, err = s.isAsNewAs(source)
+	}
+	for key, value := range source.values {
+		if _, err := s.Get([]byte(key)); err == ErrKeyNotFound && len(value) != 0 {
+			hasAll = false
+		}
+	}
+	if err != nil || hasAll {
+		return err
+	}
+	return errorOf(ErrInUse, "the source has entries, a vote or keys that were not imported into "+
+		"Raft group %d: import it into a new pool, or replace the member if it has run on both",
+		s.group)
+}
+
+// isAsNewAs compares terms and logs as Raft does. Without entries, a snapshot may have the log.
+func (s *Store) isAsNewAs(source sourceSummary) (bool, error) {
+	term, err := s.GetUint64([]byte("CurrentTerm"))
+	if err != nil && err != ErrKeyNotFound {
+		return false, err
+	}
+	index, err := s.LastIndex()
+	if hasTerm := term >= source.number("CurrentTerm"); err != nil || index == 0 || !hasTerm {
+		return hasTerm, err
+	}
+	var last raft.Log
+	err = s.GetLog(index, &last)
+	return last.Term > source.lastTerm || (last.Term == source.lastTerm && index >= source.last), err
+}
+
 // copyEntries leaves the last entries in the batch.
 func (s *Store) copyEntries(logs raft.LogStore, first, last uint64) error {
 	for index := first; index <= last; index++ {
@@ -116,36 +182,73 @@ func (s *Store) copyEntries(logs raft.LogStore, first, last uint64) error {
 
 // sourceSummary has the part of a source that changes when its member runs.
 type sourceSummary struct {
-	last   uint64
-	values map[string][]byte
+	last, lastTerm uint64
+	values         map[string][]byte
+	ambiguousKey   string
+}
+
+func (s sourceSummary) number(key string) uint64 {
+	if value := s.values[key]; len(value) == 8 {
+		return binary.BigEndian.Uint64(value)
+	}
+	return 0
+}
+
+func (s sourceSummary) fingerprint() string {
+	return fmt.Sprint(s.last, s.lastTerm, s.number("CurrentTerm"), s.number("LastVoteTerm"))
+}
+
+func (s sourceSummary) isEmpty() bool {
+	return s.fingerprint() == sourceSummary{}.fingerprint()
 }
 
 func readSummary(logs raft.LogStore, stable raft.StableStore,
 	ownKeys []string) (sourceSummary, error) {
-	last, err := logs.LastIndex()
-	if err != nil {
-		return sourceSummary{}, sourceError("the last index", err)
+	index, err := logs.LastIndex()
+	var last raft.Log
+	if err == nil && index != 0 {
+		err = logs.GetLog(index, &last)
 	}
-	values := map[string][]byte{}
-	for _, key := range append([]string{"LastVoteCand"}, ownKeys...) {
+	if err != nil {
+		return sourceSummary{}, sourceError("the last entry", err)
+	}
+	summary := sourceSummary{last: index, lastTerm: last.Term, values: map[string][]byte{}}
+	for _, key := range append([]string{"CurrentTerm", "LastVoteTerm", "LastVoteCand"}, ownKeys...) {
 		if err := checkKey(key); err != nil {
 			return sourceSummary{}, err
 		}
+		if err := summary.readValue(stable, key); err != nil && !isMissingKey(err) {
+			return sourceSummary{}, sourceError(key, err)
+		}
+	}
+	return summary, nil
+}
+
+// Each store has its own encoding of numbers, and some keep them apart from the other values.
+func (s *sourceSummary) readValue(stable raft.StableStore, key string) error {
+	isTerm := key == "CurrentTerm" || key == "LastVoteTerm"
+	if !isTerm {
 		if value, err := stable.Get([]byte(key)); err != nil && !isMissingKey(err) {
-			return sourceSummary{}, sourceError(key, err)
+			return err
 		} else if err == nil && value != nil {
-			values[key] = value
+			s.values[key] = value
 		}
 	}
-	// Each store has its own encoding of numbers, so these are not copied as bytes.
-	for _, key := range []string{"CurrentTerm", "LastVoteTerm"} {
-		if number, err := stable.GetUint64([]byte(key)); err != nil && !isMissingKey(err) {
-			return sourceSummary{}, sourceError(key, err)
-		} else if err == nil {
-			values[key] = binary.BigEndian.AppendUint64(nil, number)
-		}
+	value, hasBytes := s.values[key]
+	if key == "LastVoteCand" || (hasBytes && len(value) != 8) {
+		return nil
 	}
-	return sourceSummary{last, values}, nil
+	number, err := stable.GetUint64([]byte(key))
+	if !hasBytes {
+		if err == nil && (isTerm || number != 0) {
+			s.values[key] = binary.BigEndian.AppendUint64(nil, number)
+		}
+		return err
+	}
+	if err == nil && number != 0 && number != s.number(key) {
+		s.ambiguousKey = key
+	}
+	return nil
 }
 
 // firstAfterGap returns the index from which the source has every entry up to last. It searches

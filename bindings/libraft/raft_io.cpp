@@ -3,16 +3,31 @@
 // libraft's own backend serves the network through a second raft_io. The program's raft_io keeps
 // that backend's `impl`, so that its network members and the calls raft_uv_set_* work unchanged.
 // Our state is therefore found through a table.
+#include <sys/statvfs.h>
+
 #include <climits>
 #include <cstdio>
 #include <map>
 #include <mutex>
+#include <random>
 
 #include "driver.hpp"
 
 namespace cinnabar::libraft {
 
 namespace {
+
+// libraft's backend writes probes into this folder. The pool is allocated, so a member can start on
+// a full disk, and the folder is then in memory.
+std::filesystem::path scratch_folder_for(const std::filesystem::path& folder) {
+    constexpr uint64_t kFreeMin = 64;  // Blocks, and inodes if they are limited.
+    struct statvfs disk = {};
+    const bool is_full =
+        ::statvfs(folder.c_str(), &disk) == 0 &&
+        (disk.f_bavail < kFreeMin || (disk.f_files != 0 && disk.f_favail < kFreeMin));
+    if (!is_full || ::access("/dev/shm", W_OK) != 0) return folder / "cinnabar-scratch";
+    return "/dev/shm/cinnabar-scratch-" + std::to_string(std::random_device()());
+}
 
 struct Backend {
     Backend(raft_io& outer, uv_loop_t& its_loop, Settings its_settings, Health::Report report)
@@ -21,6 +36,7 @@ struct Backend {
     raft_io& io;
     uv_loop_t& loop;
     Settings settings;
+    const std::filesystem::path scratch = scratch_folder_for(settings.folder.path());
     Health health;
     raft_io network = {};
     std::optional<Driver> driver;  // It exists once raft_init has succeeded.
@@ -67,14 +83,10 @@ int guarded(raft_io* io, const Body& body) {
 
 // --- Opening and closing ------------------------------------------------------------------------
 
-std::filesystem::path scratch_folder(const Backend& backend) {
-    return backend.settings.folder.path() / "cinnabar-scratch";
-}
-
 // libraft's backend probes its folder here, and 0.22 would create segments there at the start. It
 // does without them if the folder is gone.
 int init_network(Backend& backend, raft_id id, const char* address) {
-    const std::filesystem::path scratch = scratch_folder(backend);
+    const std::filesystem::path& scratch = backend.scratch;
     if (::mkdir(scratch.c_str(), 0700) != 0 && errno != EEXIST)
         return refuse(backend, os::failed_to("create", scratch).value());
     const int status = backend.network.init(&backend.network, id, address);
@@ -271,8 +283,7 @@ int make_backend(raft_io* io, uv_loop_t* loop, const char* folder, raft_uv_trans
     auto row = prepared.extract(io);
     Table& all = table();
     raft_io& network = row.mapped()->network;
-    const int status =
-        raft_uv_init(&network, loop, scratch_folder(*row.mapped()).c_str(), transport);
+    const int status = raft_uv_init(&network, loop, row.mapped()->scratch.c_str(), transport);
     if (status != 0) return refuse(io, status, network.errmsg);
     replace_members(*io, network);
     row.key() = network.impl;

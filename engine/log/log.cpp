@@ -80,24 +80,27 @@ Writers Stream::writers() const {
 }
 
 Result<Lsn> Stream::append(Bytes record, const AppendOptions& options) {
-    if (core_->writer() == nullptr) [[unlikely]]
+    log::WritableStream* const writer = core_->appender();
+    if (writer == nullptr) [[unlikely]]
         return core_->refuse_writing();
-    return core_->writer()->append({&record, 1}, record.size(), options);
+    return writer->append({&record, 1}, record.size(), options);
 }
 
 Result<Lsn> Stream::append(std::span<const Bytes> pieces, const AppendOptions& options) {
     uint64_t size = 0;
     for (const Bytes& piece : pieces) size += piece.size();
-    if (core_->writer() == nullptr) [[unlikely]]
+    log::WritableStream* const writer = core_->appender();
+    if (writer == nullptr) [[unlikely]]
         return core_->refuse_writing();
-    return core_->writer()->append(pieces, size, options);
+    return writer->append(pieces, size, options);
 }
 
 Result<Lsn> Stream::append_batch(std::span<const Bytes> records, const BatchOptions& options,
                                  std::span<Lsn> lsns) {
-    if (core_->writer() == nullptr) [[unlikely]]
+    log::WritableStream* const writer = core_->appender();
+    if (writer == nullptr) [[unlikely]]
         return core_->refuse_writing();
-    return core_->writer()->append_batch(records, options, lsns);
+    return writer->append_batch(records, options, lsns);
 }
 
 Result<void> Stream::truncate_after(Lsn lsn) {

@@ -117,7 +117,17 @@ std::vector<Damage> LogCore::check_mirror_files() const {
 Result<void> LogCore::start(std::unique_ptr<log::WritableEngine> engine) {
     OnMemoryShortage::prepare();
     engine_ = std::move(engine);
+    if (std::ranges::any_of(services(), &pool::ServiceInfo::owns_pool)) allow_appends(false);
     return archiver_.emplace(*pool_, writer()).resume(report_.notes);
+}
+
+void LogCore::allow_appends(bool is_allowed) {
+    for (const pool::StreamInfo& row : streams())
+        engine_->stream(row.name)->allow_appends(is_allowed);
+}
+
+log::WritableStream* LogCore::writer_of(const Log& log, const std::string& stream) {
+    return log.core_->engine_->stream(stream)->writer();
 }
 
 uint32_t LogCore::last_life_in_original(const Log& log, ServiceId service) {
@@ -168,7 +178,9 @@ Result<uint32_t> LogCore::claim(ServiceId service) {
     if (auto ok = writable(); !ok) return fail(std::move(ok.error()));
     const auto lock = archiver_->lock();
     auto incarnation = pool_->new_life(service, true);
-    if (incarnation) has_claimed_ = true;
+    if (!incarnation) return incarnation;
+    has_claimed_ = true;
+    allow_appends(true);
     return incarnation;
 }
 

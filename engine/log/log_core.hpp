@@ -26,6 +26,8 @@ class LogCore {
     static Result<os::File> file_of(const Log& log);
     // It is all zeros unless the log is open for writing.
     static format::PoolId pool_id_of(const Log& log);
+    // The caller holds the Stream. It is null if the log is read-only.
+    static log::WritableStream* writer_of(const Log& log, const std::string& stream);
 
     const OpenReport& report() const { return report_; }
     // Only after writable() has succeeded.
@@ -91,6 +93,7 @@ class LogCore {
 
   private:
     explicit LogCore(std::shared_ptr<pool::PoolView> view);
+    void allow_appends(bool is_allowed);
     std::optional<uint64_t> lowest_mark_without(const pool::ServiceInfo& service) const;
 
     const std::shared_ptr<pool::PoolView> view_;

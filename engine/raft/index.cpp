@@ -117,18 +117,32 @@ Place Index::place_of(const Item& item) const {
     return item.is_entry() && owner.has(item.index) ? owner.slot(item.index).place : Place();
 }
 
-std::optional<std::string> Index::name_item(std::optional<Lsn> lsn) const {
-    const auto is_wanted = [&](const Place& place) {
-        return lsn ? !place.is_hole() && place.lsn == *lsn : place.is_hole();
+std::map<Lsn, std::map<uint16_t, Item>> Index::items_below(Lsn end) const {
+    std::map<Lsn, std::map<uint16_t, Item>> found;
+    const auto add = [&](const Place& place, const Item& item) {
+        if (!place.is_hole() && place.lsn < end) found[place.lsn][place.offset] = item;
     };
+    add(member_place_, {.kind = Item::Kind::member, .data = member_});
+    for (const auto& [id, one] : groups_) {
+        add(one.bounds, {.kind = Item::Kind::bounds,
+                         .group = id,
+                         .index = one.first_index - 1,
+                         .term = one.compacted_term,
+                         .last_index = one.last_index()});
+        uint64_t index = one.first_index;
+        for (const Slot& slot : one.slots) add(slot.place, {.group = id, .index = index++});
+        for (const auto& [key, place] : one.values)
+            add(place, {.kind = Item::Kind::value, .group = id, .key = key});
+    }
+    return found;
+}
+
+std::optional<std::string> Index::name_hole() const {
     for (const auto& [id, one] : groups_) {
         uint64_t index = one.first_index;
         for (auto slot = one.slots.begin(); slot != one.slots.end(); ++slot, ++index)
-            if (is_wanted(slot->place)) return text_of({.group = id, .index = index});
-        for (const auto& [key, place] : one.values)
-            if (is_wanted(place))
-                return text_of({.kind = Item::Kind::value, .group = id, .key = key});
-        if (is_wanted(one.bounds))
+            if (slot->place.is_hole()) return text_of({.group = id, .index = index});
+        if (one.bounds.is_hole())
             return "what precedes " + text_of({.group = id, .index = one.first_index});
     }
     return {};

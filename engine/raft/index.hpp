@@ -69,8 +69,11 @@ class Index {
 
     // Where the item is stored that has now the role of this one. It is a hole if none has.
     Place place_of(const Item& item) const;
-    // Names one live item of the record at this LSN, or without an LSN one that is missing.
-    std::optional<std::string> name_item(std::optional<Lsn> lsn) const;
+    // The live items of the records before `end`, by LSN and offset. Entries and values have only
+    // what names them. They stay valid while items are only relocated.
+    std::map<Lsn, std::map<uint16_t, Item>> items_below(Lsn end) const;
+    // Names one item that is missing.
+    std::optional<std::string> name_hole() const;
 
   private:
     bool apply(const Item& item, const Place& place);

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "os/file.hpp"
+#include "pool/mirror/pairing.hpp"
 #include "raft/store.hpp"
 
 namespace cinnabar {
@@ -16,6 +17,11 @@ Result<Log> open_or_create(const std::filesystem::path& path, const RaftOptions&
     Result<Log> log = Log::open(path, options.open);
     if (log || log.error().code != Errc::not_found || options.open.read_only) return log;
     if (options.must_exist) return raft::missing(quoted(path) + " does not exist");
+    if (const auto mirror = pool::survivor_beside(path))
+        return fail(Errc::not_found, quoted(path) + " does not exist, but its mirror " +
+                                         quoted(*mirror) +
+                                         " has the member's votes: run cinnabar check --repair on "
+                                         "that, or delete it too if the member is replaced");
     const Result<void> made = Log::create(path, options.create);
     if (!made && made.error().code != Errc::already_exists) return fail(made.error());
     Result<Log> fresh = Log::open(path, options.open);

@@ -32,7 +32,7 @@ class Replay {
             from = {std::max(from, position_).value / kLineBytes * kLineBytes + kLineBytes};
             if (from >= stream_.durable() || apply_from(from)) break;
         }
-        return index_.name_item({}).value_or(fallback);
+        return index_.name_hole().value_or(fallback);
     }
 
     // Names the record after the last one that was applied.
@@ -86,7 +86,7 @@ Result<void> replay(const Log& log, const Stream& stream, Index& index) {
             return lost(replay.name_successor(),
                         {Errc::corrupt, "the pool has the corruption " + damage.verdict, damage.lsn,
                          damage.range});
-    if (const auto missing = index.name_item({}))
+    if (const auto missing = index.name_hole())
         return lost(*missing, fail(Errc::corrupt, "the log has no record of it").value());
     return {};
 }

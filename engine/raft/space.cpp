@@ -13,6 +13,20 @@ constexpr size_t kHoldersNamed = 3;
 
 }  // namespace
 
+// The pool may be growing by itself. Log::grow waits for that, and may then find it large enough.
+Result<bool> grow_until(Log& log, uint64_t bytes, const std::function<bool()>& is_enough) {
+    while (!is_enough()) {
+        const uint64_t before = log.pool_bytes();
+        const uint64_t step = std::max({bytes, before / 4, 2 * log.segment_bytes()});
+        const uint64_t wanted = std::max(before, std::min(before + step, log.max_pool_bytes()));
+        if (auto grown = log.max_pool_bytes() == 0 ? Result<void>() : log.grow(wanted);
+            !grown && log.pool_bytes() <= wanted)
+            return fail(std::move(grown.error()));
+        if (log.pool_bytes() == before) return is_enough();
+    }
+    return true;
+}
+
 Result<SegmentsWanted> admit(Log& log, const Index& index, const Batch& batch,
                              std::span<const Bytes> records) {
     const uint64_t segment = log.segment_bytes();
@@ -28,14 +42,12 @@ Result<SegmentsWanted> admit(Log& log, const Index& index, const Batch& batch,
     const uint64_t for_entries = batch.has_entries() ? 2 * (live - batch.discarded_bytes()) : 0;
     const uint64_t needed =
         (reserve + kPartialSegments) * segment + std::max(for_entries, 7 * live / 4);
-    while (batch.added_bytes() != 0 && log.segments_total() * segment < needed) {
-        const uint64_t before = log.pool_bytes();
-        const uint64_t step =
-            std::max({needed - log.segments_total() * segment, before / 4, 2 * segment});
-        if (before >= log.max_pool_bytes()) return full(log, index);
-        if (auto grown = log.grow(std::min(before + step, log.max_pool_bytes())); !grown)
-            return fail(std::move(grown.error()));
-        if (log.pool_bytes() == before) return full(log, index);
+    if (const uint64_t present = log.segments_total() * segment;
+        batch.added_bytes() != 0 && present < needed) {
+        const Result<bool> has_grown = grow_until(
+            log, needed - present, [&] { return log.segments_total() * segment >= needed; });
+        if (!has_grown) return fail(has_grown.error());
+        if (!*has_grown) return full(log, index);
     }
     // A quarter is kept free, because a pool grows by itself when less than a fifth is.
     return SegmentsWanted{4 * bytes / 3 / segment + 1, reserve, log.segments_total() / 4U};

@@ -19,6 +19,9 @@ struct SegmentsWanted {
     uint64_t usual = 0;    // With fewer left, each write frees some.
 };
 
+// Each step adds these bytes or more. Returns false at the pool's limit. Errors: as Log::grow.
+Result<bool> grow_until(Log& log, uint64_t bytes, const std::function<bool()>& is_enough);
+
 // Grows the pool if the batch needs that. Errors: full; those of Log::grow.
 Result<SegmentsWanted> admit(Log& log, const Index& index, const Batch& batch,
                              std::span<const Bytes> records);

@@ -5,6 +5,8 @@
 
 #include "base/check.hpp"
 #include "base/memory_shortage.hpp"
+#include "log/log_core.hpp"
+#include "log/write/writable_stream.hpp"
 #include "raft/mutant.hpp"
 #include "raft/replay.hpp"
 
@@ -37,6 +39,11 @@ Result<void> check_pool(const Log& log, const RaftOptions& options) {
 bool has_records(const Stream& stream) {
     const auto first = stream.read().and_then([](Reader reader) { return reader.wait({}); });
     return first.value_or(true);
+}
+
+// Recovery takes a corrupt last record for a torn write, unless its durability is recorded.
+bool may_have_vote(std::span<const RaftChange> changes) {
+    return std::ranges::count(changes, RaftChange::Kind::put, &RaftChange::kind) != 0;
 }
 
 // Reads items by their places. Those of one record share its verification.
@@ -81,6 +88,7 @@ tl::unexpected<Error> missing(const std::string& reason) {
 Store::Store(Log log, Stream stream, ServiceId service, bool is_read_only)
     : log_(std::move(log)),
       stream_(std::move(stream)),
+      writer_(LogCore::writer_of(log_, stream_.name())),
       service_(service),
       is_read_only_(is_read_only) {}
 
@@ -156,9 +164,11 @@ Result<void> Store::noting_failure(Result<void> result) {
 // --- Writing ------------------------------------------------------------------------------------
 
 Result<void> Store::write(std::span<const RaftChange> changes) {
-    return submit(changes).and_then([this](std::optional<Lsn> last) {
+    return submit(changes).and_then([&](std::optional<Lsn> last) {
         if (!last || mutant(Mutant::write_not_forced)) return Result<void>();
-        return noting_failure(stream_.force(*last));
+        Result<void> forced = noting_failure(stream_.force(*last));
+        if (forced && may_have_vote(changes)) writer_->record_durable();
+        return forced;
     });
 }
 
@@ -171,7 +181,9 @@ Result<void> Store::write_async(std::span<const RaftChange> changes, Done done) 
         }
         // The batch is in the log, so the lack of a thread or of memory must not fail the call.
         const OnMemoryShortage awaits_memory(OnMemoryShortage::wait);
-        const auto report = [this, done = std::move(done)](const Result<Lsn>& durable) {
+        const auto report = [this, done = std::move(done),
+                             has_vote = may_have_vote(changes)](const Result<Lsn>& durable) {
+            if (durable && has_vote) writer_->record_durable();
             done(noting_failure(durable.map([](Lsn) {})));
         };
         return noting_failure(stream_.request_force(*last)
@@ -225,38 +237,48 @@ Result<void> Store::make_room(const SegmentsWanted& wanted) {
         const uint64_t free = log_.segments_free();
         const bool must_free = free < wanted.reserve + wanted.batch;
         if (!must_free && (free >= wanted.usual + wanted.batch || freed >= wanted.batch)) return {};
-        if (stream_.oldest_end() >= end) return must_free ? full(log_, index_) : Result<void>();
-        if (auto done = free_oldest_segment(); !done) return done;
+        if (!must_free && end < next_release_) return {};
+        const Lsn oldest_end = stream_.oldest_end();
+        if (oldest_end >= end) return must_free ? full(log_, index_) : Result<void>();
+        if (auto done = vacate_below(oldest_end); !done) return done;
+        Result<void> released = log_.release(service_, oldest_end);
+        if (released) continue;
+        if (log_.archive().empty() || !writer_->writable()) return released;
+        return go_on_without_archive(std::move(released.error()), wanted);
     }
 }
 
+// The member needs nothing of its archive, so it uses its free space, and grows the pool.
+Result<void> Store::go_on_without_archive(Error cause, const SegmentsWanted& wanted) {
+    next_release_ = {stream_.appended().value + log_.segment_bytes()};
+    const Result<bool> has_room = grow_until(log_, wanted.batch * log_.segment_bytes(), [&] {
+        return log_.segments_free() >= wanted.reserve + wanted.batch;
+    });
+    if (!has_room) return fail(has_room.error());
+    if (!*has_room) return fail(Errc::full, "the Raft log is full: " + std::move(cause.message));
+    return {};
+}
+
 // An item is dead because of a later record, which must be durable before the release too.
-Result<void> Store::free_oldest_segment() {
-    const Lsn end = stream_.oldest_end();
+Result<void> Store::vacate_below(Lsn end) {
     const std::optional<Lsn> before_copies = last_record_;
     if (auto relocated = relocate_below(end); !relocated) return relocated;
     if (last_record_ && !mutant(Mutant::release_before_force) &&
         (last_record_ != before_copies || !mutant(Mutant::only_copies_forced)))
         if (auto forced = stream_.force(*last_record_); !forced) return forced;
-    {
-        // Readers take `reading_` under the first mutex, so later ones cannot starve this wait.
-        const std::lock_guard lock(index_mutex_);
-        const std::lock_guard earlier_readers_have_ended(reading_);
-    }
-    return log_.release(service_, end);
+    // Readers take `reading_` under the first mutex, so later ones cannot starve this wait.
+    const std::lock_guard lock(index_mutex_);
+    const std::lock_guard earlier_readers_have_ended(reading_);
+    return {};
 }
 
 Result<void> Store::relocate_below(Lsn end) {
     Result<Reader> reader = stream_.read({}, Frontier::published);
     std::string copy;
-    const auto unreadable = [this](const Error& error) {
-        const auto name = error.lsn ? index_.name_item(error.lsn) : std::nullopt;
-        return lost(name.value_or("an old record of the Raft log"), error);
-    };
-    if (!reader) return unreadable(reader.error());
+    if (!reader) return relocate_by_index(end);
     while (reader->position() < end) {
         const auto next = reader->next();
-        if (!next) return unreadable(next.error());
+        if (!next) return relocate_by_index(end);
         if (!*next || (*next)->lsn >= end) break;
         copy.clear();
         const std::string_view record = as_text((*next)->payload);
@@ -273,11 +295,30 @@ Result<void> Store::relocate_below(Lsn end) {
                 item->last_index = index_.group(item->group).last_index();
             encode(*item, copy);
         }
-        if (offset != record.size())
-            return unreadable({Errc::corrupt, "it has changed", (*next)->lsn, std::nullopt});
+        if (offset != record.size()) return relocate_by_index(end);
         const Bytes bytes = as_record(copy);
         if (auto appended = copy.empty() ? Result<void>() : append({&bytes, 1}); !appended)
             return appended;
+    }
+    return {};
+}
+
+// A record cannot be read, which matters only if it has a live entry or value. This searches the
+// whole index, and so is too slow for every segment.
+Result<void> Store::relocate_by_index(Lsn end) {
+    for (const auto& [lsn, items] : index_.items_below(end)) {
+        ItemSource source(stream_);
+        std::string copy;
+        for (const auto& [offset, known] : items) {
+            const bool has_data = known.is_entry() || known.kind == Item::Kind::value;
+            Result<Item> item =
+                has_data ? source.read(index_.place_of(known), known) : Result<Item>(known);
+            if (!item) return fail(std::move(item.error()));
+            if (item->is_entry()) item->kind = Item::Kind::relocated_entry;
+            encode(*item, copy);
+        }
+        const Bytes bytes = as_record(copy);
+        if (auto appended = append({&bytes, 1}); !appended) return appended;
     }
     return {};
 }

@@ -12,6 +12,10 @@
 #include "base/fork_guard.hpp"
 #include "raft/space.hpp"
 
+namespace cinnabar::log {
+class WritableStream;
+}  // namespace cinnabar::log
+
 namespace cinnabar::raft {
 
 // The error for RaftOptions::must_exist.
@@ -55,11 +59,14 @@ class Store {
     Result<void> append(const Batch& batch);
     Result<void> append(std::span<const Bytes> records);
     Result<void> make_room(const SegmentsWanted& wanted);
-    Result<void> free_oldest_segment();
+    Result<void> vacate_below(Lsn end);
     Result<void> relocate_below(Lsn end);
+    Result<void> relocate_by_index(Lsn end);
+    Result<void> go_on_without_archive(Error cause, const SegmentsWanted& wanted);
 
     Log log_;
     Stream stream_;
+    cinnabar::log::WritableStream* const writer_;
     const ServiceId service_;
     const bool is_read_only_;
     const uint32_t process_ = begin_life();
@@ -67,6 +74,7 @@ class Store {
 
     std::mutex writing_;
     std::optional<Lsn> last_record_;
+    Lsn next_release_;  // After the archive has failed, no release is tried before this LSN.
     mutable std::mutex index_mutex_;
     mutable std::shared_mutex reading_;
     Index index_;

@@ -48,6 +48,7 @@ void append_record(const std::string& pool, const std::string& kind, const std::
     for (size_t at = 0; at < hex.size(); at += 2)
         record.push_back(static_cast<std::byte>(std::stoul(hex.substr(at, 2), nullptr, 16)));
     cinnabar::Log log = need(cinnabar::Log::open(pool));
+    need(log.claim(log.services().at(0).service));
     need(
         need(log.stream("raft")).append(record, {.kind = static_cast<uint16_t>(std::stoul(kind))}));
 }

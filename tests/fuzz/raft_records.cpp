@@ -93,7 +93,7 @@ void check_index(const raft::Index& index, const std::vector<std::string>& recor
         live_bytes += bytes;
     }
     CNB_CHECK(slots <= kSlotsMax && live_bytes == index.live_bytes());
-    CNB_CHECK(has_hole == index.name_item({}).has_value());
+    CNB_CHECK(has_hole == index.name_hole().has_value());
 }
 
 // The replay goes on after a refused record, as it does to name what a corruption has lost.

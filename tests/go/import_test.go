@@ -3,6 +3,7 @@
 package tests
 
 import (
+	"encoding/binary"
 	"errors"
 	"path/filepath"
 	"strconv"
@@ -99,6 +100,35 @@ func TestImportOfAnEmptyStore(t *testing.T) {
 	startSingle(t, store, snapshots).wantCommands(0)
 }
 
+func TestImportIsNotDoneIfTheSourceHasMore(t *testing.T) {
+	empty, source := raft.NewInmemStore(), newSource(nil)
+	mistaken := open(t, poolPath(t))
+	must(t, mistaken.Import(empty, empty))
+	refused(t, mistaken.Import(source, source), raftstore.ErrInUse)
+
+	store := open(t, poolPath(t))
+	must(t, source.Set([]byte("own"), []byte("value")))
+	must(t, store.Import(source, source))
+	must(t, store.SetUint64([]byte("CurrentTerm"), 20))
+	refused(t, store.Import(source, source), raftstore.ErrImported)
+	refused(t, store.Import(empty, empty), raftstore.ErrImported)
+	refused(t, store.Import(source, source, "own"), raftstore.ErrInUse)
+	must(t, source.SetUint64([]byte("LastVoteTerm"), 9))
+	refused(t, store.Import(source, source), raftstore.ErrInUse)
+}
+
+func TestImportKeepsOwnNumbersOrRefuses(t *testing.T) {
+	source, store := newSource(nil), open(t, poolPath(t))
+	must(t, source.SetUint64([]byte("apart"), 90))
+	must(t, source.Set([]byte("text"), []byte("8 bytes.")))
+	must(t, source.SetUint64([]byte("little"), 90))
+	must(t, source.Set([]byte("little"), binary.LittleEndian.AppendUint64(nil, 90)))
+	refused(t, store.Import(source, source, "little"), raftstore.ErrInvalid)
+	must(t, store.Import(source, source, "apart", "text"))
+	wantNumber(t, store, "apart", 90)
+	wantValue(t, store, "text", "8 bytes.")
+}
+
 func TestImportRefusesAStoreInUse(t *testing.T) {
 	source, voted, appended := newSource(nil), open(t, poolPath(t)), open(t, poolPath(t))
 	must(t, voted.SetUint64([]byte("CurrentTerm"), 1))
@@ -126,21 +156,22 @@ func TestImportCanBeRepeatedAfterErrors(t *testing.T) {
 	must(t, source.StoreLogs(entries(sourceLast+1, sourceLast+10, 7, smallPoolBytes/10)))
 	refused(t, store.Import(source, source), raftstore.ErrFull)
 	refused(t, store.SetUint64([]byte("CurrentTerm"), 1), raftstore.ErrImportUnfinished)
+	empty := raft.NewInmemStore()
+	refused(t, store.Import(empty, empty), raftstore.ErrInvalid)
 	importAndCompare(t, store, path)
 }
 
-// runImporter kills its process when Import reads an entry for the second time, to copy it.
+// runImporter kills its process when Import reads an entry to copy it.
 func runImporter(arguments []string) error {
 	store, err := raftstore.Open(arguments[0], smallPool())
 	if err != nil {
 		return err
 	}
-	reads := 0
+	hasSearched := false // The search for a gap comes first, and ends below the first entry.
 	source := newSource(func(index uint64) error {
-		if strconv.FormatUint(index, 10) == arguments[1] {
-			if reads++; reads == 2 {
-				return syscall.Kill(syscall.Getpid(), syscall.SIGKILL)
-			}
+		hasSearched = hasSearched || index < sourceFirst
+		if hasSearched && strconv.FormatUint(index, 10) == arguments[1] {
+			return syscall.Kill(syscall.Getpid(), syscall.SIGKILL)
 		}
 		return nil
 	})

@@ -13,6 +13,9 @@ add_test(NAME libraft.example COMMAND sh -ec [[
     folder=$(mktemp -d); trap 'rm -r "$folder"' EXIT
     "$0" "$folder" 127.0.0.1:0; [ "$("$0" "$folder" 127.0.0.1:0)" = "the counter is 2" ]
     ]] $<TARGET_FILE:libraft_example>)
+add_test(NAME libraft.full_disk
+         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/full_disk_test $<TARGET_FILE:libraft_example>)
+set_tests_properties(libraft.full_disk PROPERTIES SKIP_RETURN_CODE 77)
 
 if(NOT TARGET libraft_member)    # The benchmarks are not built.
     add_executable(libraft_member ${cinnabar_SOURCE_DIR}/bench/raft/libraft/member.cpp)

@@ -1,4 +1,5 @@
 // Pools that must not be opened: another member's, a copy, a corrupt one.
+#include <future>
 #include <sstream>
 
 #include "cinnabar/copy.hpp"
@@ -98,6 +99,11 @@ TEST_F(RaftOpening, TheCallsOfTheLogCannotMakeItForget) {
         Log log = must(Log::open(path));
         Stream stream = must(log.stream("raft"));
         const ServiceId service = log.services().at(0).service;
+        const std::vector<std::byte> note = log_test::pattern(1, 10);
+        const Bytes record = note;
+        EXPECT_EQ(code_of(stream.append(record)), Errc::invalid_argument);
+        EXPECT_EQ(code_of(stream.append_batch({&record, 1})), Errc::invalid_argument);
+        EXPECT_EQ(code_of(stream.begin_record()), Errc::invalid_argument);
         EXPECT_EQ(code_of(stream.truncate_after({})), Errc::invalid_argument);
         EXPECT_EQ(code_of(log.release(service, stream.durable())), Errc::invalid_argument);
         EXPECT_EQ(code_of(log.add_stream("other", Writers::one)), Errc::invalid_argument);
@@ -210,6 +216,66 @@ TEST_F(RaftOpening, CorruptionAfterTheOpenIsNamedByReadsAndByTheRelocation) {
     for (int i = 0; i < 5000 && done; ++i) done = write({Change::put(1, "vote", vote)});
     EXPECT_EQ(code_of(done), Errc::corrupt);
     EXPECT_TRUE(contains(message_of(done), "entry 50 of Raft group 2")) << message_of(done);
+}
+
+TEST_F(RaftOpening, CorruptionOfACompactedEntryStopsNoRunningMember) {
+    options_.member = "a";
+    must(write({Change::append(4, 1, 1, marker(4, 1) + "."), Change::compact_to(4, 1)}));
+    must(write({Change::put(4, "vote", "a")}));
+    fill();
+    must(write({Change::compact_to(2, 100)}));
+    flip(marker(4, 1));  // Its record also has the group's bounds.
+    flip(marker(2, 50));
+    churn(1);
+    expect_model_also_after_reopening();
+}
+
+// A copy of the open pool is what a kill would leave.
+TEST_F(RaftOpening, CorruptionOfTheLastVoteIsReported) {
+    for (const Emulate medium : {Emulate::no, Emulate::cache_line})
+        for (const bool is_async : {false, true}) {
+            std::filesystem::remove(path_);
+            options_.open.emulate = medium;
+            const std::vector<Change> vote = {Change::put(1, "vote", "for the second.")};
+            std::promise<void> durable;
+            must(is_async ? raft().write_async(vote, [&](const auto&) { durable.set_value(); })
+                          : raft().write(vote));
+            if (is_async) durable.get_future().wait();
+            std::filesystem::copy_file(path_, folder_ / "killed");
+            close();
+            std::filesystem::rename(folder_ / "killed", path_);
+            flip("for the second");
+            EXPECT_EQ(code_of(RaftLog::open(path_, options_)), Errc::corrupt) << is_async;
+        }
+}
+
+TEST_F(RaftOpening, NoPoolIsCreatedBesideItsMirror) {
+    options_.open.emulate = Emulate::no;
+    close();
+    must(set_mirror(path_, folder_ / "mirror"));
+    must(write({Change::put(1, "vote", "a")}));
+    close();
+    EXPECT_TRUE(must(must(Log::open(path_)).check()).empty());
+    std::filesystem::remove(path_);
+    EXPECT_EQ(code_of(RaftLog::open(path_, options_)), Errc::not_found);
+    EXPECT_FALSE(std::filesystem::exists(path_));
+    must(RaftLog::open(folder_ / "another member", options_));
+}
+
+TEST_F(RaftOpening, AMemberGoesOnAndRestartsWhileItsArchiveIsAway) {
+    options_.create.max_pool_bytes = 24 * kMegabyte;
+    close();
+    must(must(Log::open(path_)).set_archive(folder_ / "archive"));
+    std::filesystem::rename(folder_ / "archive", folder_ / "away");
+    churn(1);
+    expect_model_also_after_reopening();
+    const std::string vote(10'000, 'v');
+    Result<void> done;
+    for (int i = 0; i < 5000 && done; ++i) done = write({Change::put(1, "vote", vote)});
+    EXPECT_TRUE(code_of(done) == Errc::full && contains(message_of(done), "archive"));
+    std::filesystem::rename(folder_ / "away", folder_ / "archive");
+    churn(0.1);
+    expect_model_also_after_reopening();
 }
 
 TEST_F(RaftOpening, AReadOnlyOneWorksBesideTheWriter) {

@@ -560,9 +560,9 @@ class Log {
 
     // As new_life, for a service that must never forget a record, such as a RaftLog. It also makes
     // the service the pool's owner, permanently. truncate_after, add_stream and add_service then
-    // fail with invalid_argument, and so does release in a Log that has not made this call. The
-    // owner is_copied after skip_lives, and after one file of a mirrored pool has gone on without
-    // the other, which may have had later records.
+    // fail with invalid_argument, and so do release and appends in a Log that has not made this
+    // call. The owner is_copied after skip_lives, and after one file of a mirrored pool has gone on
+    // without the other, which may have had later records.
     Result<uint32_t> claim(ServiceId service);
 
     // For a pool that was restored from a copy: lives that were begun after the copy was made are

@@ -30,6 +30,11 @@ ReadableStream::ReadableStream(const format::StreamRow& entry, uint64_t segment_
 
 tl::unexpected<Error> ReadableStream::refuse_writing() const {
     if (auto ok = usable(); !ok) return fail(std::move(ok.error()));
+    if (writer_ != nullptr)
+        return fail(Errc::invalid_argument,
+                    "cannot append to stream '" + name_ +
+                        "': a service such as a Raft log owns the pool, and manages its records; "
+                        "use another pool");
     return fail(Errc::read_only,
                 "stream '" + name_ + "': the log was opened read-only; open it for writing");
 }

@@ -32,6 +32,9 @@ class ReadableStream {
     log::CopyIndex& copies() { return copies_; }
     // It is null if the log is read-only. refuse_writing() is the error then.
     log::WritableStream* writer() const { return writer_; }
+    // The same, but it is also null while the pool has an owner that has not claimed this log.
+    log::WritableStream* appender() const { return appender_.load(std::memory_order_relaxed); }
+    void allow_appends(bool is_allowed) { appender_ = is_allowed ? writer_ : nullptr; }
     tl::unexpected<Error> refuse_writing() const;
 
     // Errors, which any other call may return too: forked, failed, not_found.
@@ -69,10 +72,11 @@ class ReadableStream {
     bool has_archive() const;
 
   protected:
-    void set_writer(log::WritableStream& writer) { writer_ = &writer; }
+    void set_writer(log::WritableStream& writer) { appender_ = writer_ = &writer; }
 
   private:
     log::WritableStream* writer_ = nullptr;
+    std::atomic<log::WritableStream*> appender_ = nullptr;
     const uint32_t number_;
     const std::string name_;
     const Writers writers_;

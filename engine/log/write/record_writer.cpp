@@ -92,7 +92,7 @@ void RecordWriter::abandon() {
 }
 
 Result<RecordWriter> Stream::begin_record(const AppendOptions& options) {
-    if (core_->writer() == nullptr) return core_->refuse_writing();
+    if (core_->appender() == nullptr) return core_->refuse_writing();
     if (auto ok = core_->writer()->writable(); !ok) return fail(std::move(ok.error()));
     if (options.reservation != nullptr)
         return fail(Errc::invalid_argument,

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "format/codec.hpp"
+#include "os/trial.hpp"
 #include "pool/catalogue/superblock.hpp"
 #include "pool/pmemobj/metadata.hpp"
 
@@ -254,6 +255,28 @@ uint64_t next_epoch(uint64_t epoch, bool is_open) {
 bool is_same_file(const std::filesystem::path& one, const std::filesystem::path& other) {
     std::error_code ignored;
     return std::filesystem::equivalent(one, other, ignored);
+}
+
+// Closing a foreign file would drop the program's POSIX locks on it, such as those of SQLite.
+std::optional<std::filesystem::path> survivor_beside(const std::filesystem::path& missing) {
+    constexpr uint64_t kPoolBytesMin = uint64_t{8} << 20;
+    const std::filesystem::path directory = missing.parent_path() / ".";
+    std::error_code error, ignored;
+    for (std::filesystem::directory_iterator entry(directory, error), end; !error && entry != end;
+         entry.increment(error)) {
+        const auto is_pool = [&path = entry->path()] {
+            return has_layout_name({os::Descriptor::open(path, O_RDONLY | O_NONBLOCK).get(), {}});
+        };
+        if (!entry->is_regular_file(ignored) || entry->file_size(ignored) < kPoolBytesMin ||
+            !os::succeeds_in_child(is_pool))
+            continue;
+        const Member member = Member::read(entry->path());
+        if (!member.row || !member.has_partner()) continue;
+        const std::filesystem::path partner = member.row->other.data();
+        if (partner.filename() == missing.filename() && !os::status_of(partner))
+            return entry->path().lexically_normal();
+    }
+    return {};
 }
 
 std::optional<Pairing> Pairing::find(const std::filesystem::path& path) {

@@ -36,6 +36,9 @@ uint64_t next_epoch(uint64_t epoch, bool is_open);
 
 bool is_same_file(const std::filesystem::path& one, const std::filesystem::path& other);
 
+// Searches the directory of a missing file for the other file of its pair.
+std::optional<std::filesystem::path> survivor_beside(const std::filesystem::path& missing);
+
 struct Pairing {
     Member pool;
     Member mirror;

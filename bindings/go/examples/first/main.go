@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"os"
 	"time"
 
 	"cinnabar/raftstore"
@@ -12,7 +13,10 @@ import (
 )
 
 func main() {
-	store, err := raftstore.NewStore("raft.pool") // It replaces raftboltdb.NewBoltStore.
+	// The first start leaves a directory of snapshots. After it, a missing pool is an error.
+	_, err := os.Stat("snapshots")
+	options := raftstore.Options{MustExist: err == nil}
+	store, err := raftstore.Open("raft.pool", options) // It replaces raftboltdb.NewBoltStore.
 	check(err)
 	defer store.Close()
 

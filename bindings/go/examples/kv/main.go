@@ -165,7 +165,10 @@ func run(name, host string, bootstrap bool) error {
 		return err
 	}
 	// With the member's name in the pool, no other member can start on it by mistake.
-	store, err := raftstore.Open(filepath.Join(name, "raft.pool"), raftstore.Options{Member: name})
+	// The first start leaves a directory of snapshots. After it, a missing pool is an error.
+	_, err := os.Stat(filepath.Join(name, "snapshots"))
+	options := raftstore.Options{Member: name, MustExist: err == nil}
+	store, err := raftstore.Open(filepath.Join(name, "raft.pool"), options)
 	if err != nil {
 		return err
 	}
