@@ -6,7 +6,10 @@
 #include <stdexcept>
 
 #include "arguments.hpp"
+#include "base/memory_shortage.hpp"
 #include "cinnabar/logged_state.hpp"
+#include "completion_policy.hpp"
+#include "node/manager.hpp"
 #include "participant.hpp"
 
 namespace cinnabar::c {
@@ -221,13 +224,25 @@ class State final : public LoggedState, public ServiceMember {
     SnapshotCallbacks snapshots_;
 };
 
+thread_local bool is_starting_wait = false;
+
 // What the blocking call would have returned goes to `done`, also if it needs no wait.
 template <class Begin>
-void start_wait(NodeWaits& waits, cnb_completion done, void* context, const Begin& begin) {
-    must(waits.start(given(done, "done"), context, [&](const auto& report) {
-        Result<PendingWait> wait = begin(report);
+void start_wait(const InNode<State>& held, cnb_completion done, void* context, const Begin& begin) {
+    detail::Waits& waits = node::Manager::behind(held.node()).waits();
+    struct Starting {
+        const bool outer = std::exchange(is_starting_wait, !completes_within_call);
+        ~Starting() { is_starting_wait = outer; }
+    } const starting;
+    must(held.waits().start(given(done, "done"), context, [&](const auto& report) {
+        const auto report_outside = [&waits, report](Result<void> result) {
+            if (!is_starting_wait) return report(std::move(result));
+            const OnMemoryShortage awaits_memory(OnMemoryShortage::wait);
+            waits.complete_later(report, std::move(result));
+        };
+        Result<PendingWait> wait = begin(report_outside);
         if (wait || wait.error().code == Errc::over_limit) return wait;
-        report(fail(std::move(wait.error())));
+        report_outside(fail(std::move(wait.error())));
         return Result<PendingWait>();
     }));
 }
@@ -256,7 +271,7 @@ int32_t cnb_state_lock_async(cnb_participant* state, cnb_tid tid, const cnb_keys
         const InNode<State> held(state);
         const KeyRange range = keys_from(keys);
         const LockMode how = lock_mode_from(mode);
-        start_wait(held.waits(), done, context, [&](const auto& report) {
+        start_wait(held, done, context, [&](const auto& report) {
             return held->lock_async(tid_from(tid), range, how, report);
         });
     });
@@ -329,7 +344,7 @@ int32_t cnb_state_write_async(cnb_participant* state, cnb_tid tid, const cnb_key
         const InNode<State> held(state);
         const KeyRange range = keys_from(keys);
         Fields record = fields_from(fields, count);
-        start_wait(held.waits(), done, context, [&](const auto& report) {
+        start_wait(held, done, context, [&](const auto& report) {
             return held->write_async(tid_from(tid), range, std::move(record), report);
         });
     });

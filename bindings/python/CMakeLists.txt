@@ -6,7 +6,7 @@ set(CINNABAR_PYTHON_DIR lib/python3/dist-packages CACHE STRING
     "Where the Python package is installed, from the prefix on")
 
 Python_add_library(cinnabar_python MODULE WITH_SOABI
-    native/border.cpp native/children.cpp native/completions.cpp native/crash.cpp native/log.cpp
+    native/border.cpp native/completions.cpp native/crash.cpp native/log.cpp
     native/memory.cpp native/node.cpp native/notices.cpp
     native/reentry.cpp native/rpc.cpp native/signals.cpp native/state.cpp)
 set_target_properties(cinnabar_python PROPERTIES OUTPUT_NAME _native

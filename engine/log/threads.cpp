@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/memory_shortage.hpp"
+#include "base/program_signals.hpp"
 #include "os/thread.hpp"
 
 namespace cinnabar::log {
@@ -19,6 +20,7 @@ constexpr size_t kMore = 10;
 
 Threads::Threads() {
     OnMemoryShortage::prepare();
+    ProgramSignals::note_first_mask();
     const os::NoSignals inherited;
     std::unique_lock lock(mutex_);
     threads_.start([this] { work(); });

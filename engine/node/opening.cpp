@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "base/program_signals.hpp"
 
 namespace cinnabar::node {
 
@@ -37,6 +38,7 @@ Manager::Setup setup_for(const Surroundings& surroundings) {
     Manager::Setup setup{.surroundings = surroundings};
     if (surroundings.transport == nullptr) setup.surroundings.transport = &no_transport;
     if (surroundings.executor == nullptr) {
+        ProgramSignals::note_mask();
         setup.threads = std::make_unique<log::Threads>();
         setup.surroundings.executor = setup.threads.get();
     }
@@ -75,6 +77,7 @@ OpenOptions with_deferred_low_space(OpenOptions options, Executor& executor) {
     options.on_low_space = [reaction, &executor](const LowSpace& low) {
         if (reaction->is_pending.exchange(true)) return;
         executor.run_soon([reaction, low] {
+            const ProgramSignals for_its_children;
             reaction->callback(low);
             reaction->is_pending = false;
         });

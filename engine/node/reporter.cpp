@@ -2,10 +2,13 @@
 
 #include <cstdio>
 
+#include "base/program_signals.hpp"
+
 namespace cinnabar::node {
 
 void Reporter::alarm(const std::string& text) {
     ++alarms_;
+    const ProgramSignals for_its_children;
     if (options_.on_alarm) return options_.on_alarm(text);
     // The text may quote a participant or another node, and must not control a terminal.
     std::string line = "cinnabar: alarm: " + text;

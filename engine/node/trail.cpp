@@ -5,6 +5,7 @@
 #include <stdexcept>
 #include <utility>
 
+#include "base/program_signals.hpp"
 #include "node/records.hpp"
 
 namespace cinnabar::node {
@@ -167,6 +168,7 @@ void Trail::end(const Tid& tid, ServiceClass when, Ending how) {
 std::string Trail::give_back(Crumb crumb, Ending how) {
     std::string thrown;
     try {
+        const ProgramSignals for_its_children;
         std::exchange(crumb.handler, {})(how);
     } catch (const std::exception& error) {
         thrown = crumb.face.what + ": " + error.what();

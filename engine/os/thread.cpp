@@ -3,14 +3,13 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/program_signals.hpp"
 #include "base/refused_resource.hpp"
 
 namespace cinnabar::os {
 
 NoSignals::NoSignals() {
-    sigset_t all;
-    sigfillset(&all);
-    for (const int own : {SIGBUS, SIGSEGV, SIGILL, SIGFPE}) sigdelset(&all, own);
+    const sigset_t all = mask_of_library();
     ::pthread_sigmask(SIG_BLOCK, &all, &before_);
 }
 

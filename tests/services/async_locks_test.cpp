@@ -54,6 +54,33 @@ TEST_P(AsyncLocks, ThousandsWaitWithoutThreadsAndAreGrantedInOrder) {
     EXPECT_EQ(code_of(results_.at(kWaiters - 1)), Errc::aborted);
 }
 
+TEST_P(AsyncLocks, AChainOfCompletionsDoesNotGrowTheStack) {
+    using Done = std::function<void(Result<void>)>;
+    const Transaction open = node_->begin();
+    const std::vector<std::function<void(const Done&)>> steps = {
+        [&](const Done& done) {
+            must(store_.write_async(open.tid(), "a", {"a", "1"}, done));
+        },
+        [&](const Done& done) { must(store_.lock_async(open.tid(), "a", LockMode::shared, done)); },
+        [&](const Done& done) { must(node_->begin().commit_async(done)); }};
+    static thread_local int depth = 0;
+    std::atomic<int> count = 0, running = 0, too_deep = 0;
+    for (const auto& step : steps) {
+        count = 0;
+        const Done next = [&](const Result<void>& result) {
+            ++running;
+            EXPECT_TRUE(result);
+            if (++depth > 10) ++too_deep;
+            if (++count < 200) step(next);
+            --depth;
+            --running;
+        };
+        step(next);
+        ASSERT_TRUE(node_test::soon([&] { return count == 200 && running == 0; }));
+    }
+    EXPECT_EQ(too_deep, 0);
+}
+
 TEST_P(AsyncLocks, ACompletionThatBlocksHoldsUpNoOther) {
     constexpr int kReaders = 20;
     std::latch all_have_begun(kReaders);

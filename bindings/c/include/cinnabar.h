@@ -84,7 +84,7 @@ enum {
     CNB_E_DISCARDED = -310034,  // This and the next two exist since ABI version 4.
     CNB_E_MIRROR_LOST = -310035,
     CNB_E_MIRROR_MISMATCH = -310036,
-    CNB_E_CANCELLED = -310037,  // It exists since ABI version 12.
+    CNB_E_CANCELLED = -310037,     // It exists since ABI version 12.
     CNB_E_WRONG_MEMBER = -310038,  // This and the next exist since ABI version 13.
     CNB_E_COPIED = -310039,
     CNB_E_CLOSED = -310101,
@@ -508,8 +508,9 @@ int32_t cnb_state_read(cnb_participant* state, cnb_tid tid, const cnb_keys* keys
 int32_t cnb_state_write(cnb_participant* state, cnb_tid tid, const cnb_keys* keys,
                         const cnb_bytes* fields, size_t count);
 int32_t cnb_state_checkpoint(cnb_participant* state);
-// cnb_state_lock and cnb_state_write, whose result goes to `done`. Aborting the transaction ends a
-// wait for the lock. A write may also wait up to 4 s for log space. Since ABI version 9.
+// cnb_state_lock and cnb_state_write, whose result goes to `done` in a thread of the node, and
+// never within the call. Aborting the transaction ends a wait for the lock. A write may also wait
+// up to 4 s for log space. Since ABI version 9.
 int32_t cnb_state_lock_async(cnb_participant* state, cnb_tid tid, const cnb_keys* keys,
                              uint32_t mode, cnb_completion done, void* context);
 int32_t cnb_state_write_async(cnb_participant* state, cnb_tid tid, const cnb_keys* keys,

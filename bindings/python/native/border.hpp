@@ -12,6 +12,7 @@
 #include <string>
 #include <tuple>
 
+#include "base/program_signals.hpp"
 #include "cinnabar.h"
 #include "reentry.hpp"
 #include "signals.hpp"
@@ -126,14 +127,11 @@ py::object call_python(py::handle function, const Arguments&... arguments) {
 enum class Keep : uint8_t { none, exits, all };
 void keep_or_report(py::error_already_set& raised, Keep keep);
 
-// For children.cpp. Call the first before a node opens, and the second after a callback.
-void note_signal_mask();
-void restore_signal_mask();
-
 // The body of a callback, in any thread.
 template <class Body>
 int32_t called_back(const Body& body, Keep keep = Keep::exits) try {
     int32_t result = CNB_E_FAILED;
+    const ProgramSignals for_its_children;
     const PyGILState_STATE state = PyGILState_Ensure();
     try {
         const py::error_scope in_flight;  // An exception may be what drops a transaction.
@@ -143,7 +141,6 @@ int32_t called_back(const Body& body, Keep keep = Keep::exits) try {
     } catch (const std::exception&) {  // no memory for its arguments
     }
     PyGILState_Release(state);
-    restore_signal_mask();
     return result;
 } catch (...) {
     sleep_for_ever();

@@ -51,7 +51,6 @@ uint64_t append_to(const Handle& handle, py::handle record, uint16_t kind) {
 py::object open_node(const std::optional<std::string>& path, const py::tuple& stated) {
     const NodeArguments arguments(stated);
     cnb_node* node = nullptr;
-    note_signal_mask();
     blocking(cnb_node_open, path ? c_text(*path) : nullptr, arguments.options(), &node);
     return Handle::make(node, stated);
 }

@@ -78,7 +78,6 @@ py::object open_rpc_node(const Text& path, const py::tuple& node,
                               .context = nullptr};
     const NodeArguments arguments(node);
     cnb_node* opened = nullptr;
-    note_signal_mask();
     blocking(PLUGIN(cnb_rpc_open), text_or_null(path), arguments.options(), &rpc, &opened);
     return Handle::make(opened, py::make_tuple(node, handlers));
 }

@@ -1,4 +1,5 @@
 // LoggedState. Its calls may wait for a lock, or for a thread that is in a callback.
+#include "../../c/completion_policy.hpp"
 #include "completions.hpp"
 
 namespace cinnabar::python {
@@ -129,6 +130,7 @@ py::object read_state(const Handle& state, const py::object& hooks, const Tid& t
 }  // namespace
 
 void add_state(py::module_& module) {
+    c::completes_within_call = true;
     module.def("state_open", [](const std::string& name, const py::object& callbacks) {
         const cnb_state_options options{.size = sizeof options,
                                         .name = c_text(name),

@@ -54,7 +54,7 @@ target_compile_definitions(cinnabar_hooked_checksum PRIVATE CINNABAR_HOOKS)
 add_library(cinnabar_hooked OBJECT EXCLUDE_FROM_ALL
     ../../base/check.cpp ../../base/fork_guard.cpp ../../base/result.cpp
     ../../base/blocking.cpp ../../base/completion.cpp ../../base/memory_shortage.cpp
-    ../../base/task_queue.cpp ../../base/waits.cpp
+    ../../base/program_signals.cpp ../../base/task_queue.cpp ../../base/waits.cpp
     ../../base/thread_slot.cpp ../../seam/site.cpp
     ../../format/codec.cpp ../../format/verdict.cpp
     ../../pool/catalogue/superblock.cpp ../../pool/catalogue/tables.cpp

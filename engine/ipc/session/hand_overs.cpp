@@ -2,6 +2,8 @@
 
 #include <chrono>
 
+#include "base/program_signals.hpp"
+
 namespace cinnabar::ipc {
 
 namespace {
@@ -82,6 +84,7 @@ void HandOvers::receive(const std::function<void()>& callback) {
     if (is_closed_) return;
     ++running_callbacks_;
     lock.unlock();
+    const ProgramSignals for_its_children;
     callback();
     lock.lock();
     --running_callbacks_;

@@ -179,10 +179,38 @@ static void a_write_waits_for_its_lock_without_blocking(void) {
     EXPECT(value == '3');
 }
 
+static _Thread_local int is_in_call;
+
+static void report_outside_of_call(void* context, int32_t result) {
+    EXPECT(!is_in_call);
+    report(context, result);
+}
+
+// The second round fails, because the transaction has ended.
+static void a_caller_may_hold_its_mutex_around_a_lock_or_a_write(void) {
+    Outcome locked = {0}, written = {0};
+    cnb_tid tid;
+    cnb_transaction* transaction = NULL;
+    open_node();
+    OK(cnb_transaction_begin(node, 60000, &transaction, &tid));
+    for (int round = 0; round < 2; ++round) {
+        is_in_call = 1;
+        OK(cnb_state_lock_async(state, tid, &kKey, CNB_LOCK_EXCLUSIVE, report_outside_of_call,
+                                &locked));
+        OK(cnb_state_write_async(state, tid, &kKey, &(cnb_bytes){"4", 1}, 1, report_outside_of_call,
+                                 &written));
+        is_in_call = 0;
+        EXPECT((await(&locked) < 0) == round && (await(&written) < 0) == round);
+        OK(cnb_transaction_abort(transaction));
+    }
+    close_node();
+}
+
 int main(void) {
     sem_init(&reported, 0, 0);
     a_follower_is_told_of_a_record();
     waits_have_a_limit_and_end_with_the_log();
     transactions_take_turns_on_one_key();
     a_write_waits_for_its_lock_without_blocking();
+    a_caller_may_hold_its_mutex_around_a_lock_or_a_write();
 }

@@ -96,7 +96,7 @@ def test_a_transaction_passes_through_a_handler_to_a_third_node(start, scheme):
     assert value_at(leaf, store) == b"kept"
 
 
-def test_a_handler_can_terminate_its_child_and_then_takes_no_signals_again(start):
+def test_a_handler_can_terminate_its_child_and_has_the_programs_mask(start):
     def stop_child(_):
         with subprocess.Popen(["sleep", "10"]) as child:
             child.terminate()
@@ -110,7 +110,7 @@ def test_a_handler_can_terminate_its_child_and_then_takes_no_signals_again(start
     client = start(2, peers=SERVER)
     for _ in range(10):
         assert client.call(None, SERVER, "stop") == b"%d" % -signal.SIGTERM
-        assert client.call(None, SERVER, "blocks") == b"1"
+        assert client.call(None, SERVER, "blocks") == b"0"
 
 
 def test_a_handlers_awaited_call_that_comes_back_is_part_of_it(start, closing):

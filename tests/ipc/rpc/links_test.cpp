@@ -1,5 +1,6 @@
 // Links among addresses, certificates and the rest of their process.
 #include <netinet/in.h>
+#include <spawn.h>
 #include <sys/wait.h>
 
 #include <asio/ip/tcp.hpp>
@@ -192,6 +193,28 @@ TEST_P(Links, NoThreadOfANodeTakesTheProgramsSignals) {
         must(transaction.commit());
         EXPECT_TRUE(std::ranges::includes(before, threads_that_take_it()));
     });
+}
+
+TEST_P(Links, AHandlersChildHasTheProgramsSignalMask) {
+    const auto spawn_child = [](const RpcRequest&) {
+        const std::array<const char*, 5> words = {"grep", "-q", "^SigBlk:.0*200$",
+                                                  "/proc/self/status", nullptr};
+        pid_t child = 0;
+        int status = -1;
+        if (::posix_spawnp(&child, "grep", nullptr, nullptr, const_cast<char**>(words.data()),
+                           environ) == 0)
+            ::waitpid(child, &status, 0);
+        return std::to_string(status);
+    };
+    sigset_t blocked = {}, before = {};
+    sigaddset(&blocked, SIGUSR1);
+    ::pthread_sigmask(SIG_SETMASK, &blocked, &before);
+    on_every_link([&] {
+        const auto server = start({}), client = start({server.get()});
+        must(server->rpc->handle("spawn", spawn_child));
+        EXPECT_EQ(must(client->rpc->call(server->address, "spawn", "")), "0");
+    });
+    ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
 }
 
 TEST_P(Links, AChildOfAProcessWithGrpcIsRefusedGrpcAlone) {

@@ -1,0 +1,10 @@
+// Where the completions of cnb_state_lock_async and cnb_state_write_async run.
+#pragma once
+
+namespace cinnabar::c {
+
+// A C program may hold a mutex around those calls, so they run in a thread of the node. A binding
+// that has its own copy of this layer, and takes no such mutex, sets this when it is loaded.
+inline bool completes_within_call = false;
+
+}  // namespace cinnabar::c
