@@ -81,6 +81,47 @@ TEST_P(AsyncLocks, AChainOfCompletionsDoesNotGrowTheStack) {
     EXPECT_EQ(too_deep, 0);
 }
 
+TEST_P(AsyncLocks, ACommitDoesNotOvertakeAWaitingWrite) {
+    const Transaction holder = node_->begin();
+    must(store_.put(holder.tid(), "credit", "0"));
+    Transaction transfer = node_->begin();
+    write(transfer, "debit", "1");
+    write(transfer, "credit", "1");
+    EXPECT_EQ(code_of(transfer.commit()), Errc::aborted);
+    EXPECT_TRUE(store_.data.empty());
+}
+
+TEST_P(AsyncLocks, ATransactionCommitsAtOnceAfterItHasCancelledAWrite) {
+    const Transaction holder = node_->begin();
+    must(store_.put(holder.tid(), "key", "0"));
+    for (int round = 0; round < 50; ++round) {
+        Transaction writer = node_->begin();
+        write(writer, "key", "1").cancel();
+        must(writer.commit());
+    }
+}
+
+// A reader gets the lock at once until the writer is queued before it.
+TEST_P(AsyncLocks, ACommitDoesNotOvertakeAWriteThatBlocksAnotherThread) {
+    const Transaction holder = node_->begin();
+    must(store_.lock(holder.tid(), "credit", LockMode::shared));
+    Transaction transfer = node_->begin();
+    must(store_.put(transfer.tid(), "debit", "1"));
+    const std::jthread writer([&] { EXPECT_FALSE(store_.put(transfer.tid(), "credit", "1")); });
+    EXPECT_TRUE(node_test::soon([&] {
+        const Transaction reader = node_->begin();
+        const size_t before = results_.reported();
+        lock(reader, "credit", LockMode::shared);
+        return results_.reported() == before;
+    }));
+    EXPECT_TRUE(node_test::soon([&] {
+        const Result<void> committed = transfer.commit();
+        return committed || committed.error().code != Errc::working;
+    }));
+    EXPECT_EQ(code_of(transfer.commit()), Errc::aborted);
+    EXPECT_TRUE(store_.data.empty());
+}
+
 TEST_P(AsyncLocks, ACompletionThatBlocksHoldsUpNoOther) {
     constexpr int kReaders = 20;
     std::latch all_have_begun(kReaders);
