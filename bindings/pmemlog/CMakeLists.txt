@@ -9,6 +9,7 @@ endif()
 
 add_library(cinnabar_pmemlog SHARED shim.cpp)
 set_target_properties(cinnabar_pmemlog PROPERTIES OUTPUT_NAME pmemlog SOVERSION 1)
+target_include_directories(cinnabar_pmemlog PRIVATE ${cinnabar_SOURCE_DIR}/engine)
 target_link_libraries(cinnabar_pmemlog PRIVATE cinnabar_byte_log cinnabar_handles cinnabar_flags)
 cinnabar_shows(cinnabar_pmemlog pmemlog.map)
 if(CINNABAR_INSTALL)

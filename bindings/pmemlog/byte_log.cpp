@@ -9,6 +9,7 @@
 #include <cstring>
 #include <random>
 
+#include "os/file.hpp"
 #include "pmemlog/prepared_file.hpp"
 
 namespace cinnabar::pmemlog {
@@ -73,14 +74,13 @@ Result<Log> open_log(const std::filesystem::path& path, bool read_only) {
 
 Result<void> put_in_place(const std::filesystem::path& made, const std::filesystem::path& path,
                           const ByteLog::New& what) {
-    const int folder = ::open(path.has_parent_path() ? path.parent_path().c_str() : ".",
-                              O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    const bool is_linked = folder >= 0 && ::chmod(made.c_str(), what.mode) == 0 &&
+    const os::Descriptor folder =
+        os::Descriptor::open(path.parent_path() / ".", O_RDONLY | O_DIRECTORY);
+    const bool is_linked = folder.valid() && ::chmod(made.c_str(), what.mode) == 0 &&
                            ::link(made.c_str(), path.c_str()) == 0;
-    const bool is_done = is_linked && ::fsync(folder) == 0;
+    const bool is_done = is_linked && ::fsync(folder.get()) == 0;
     const int error = errno;
     if (is_linked && !is_done) ::unlink(path.c_str());  // A crash could lose it with its appends.
-    if (folder >= 0) ::close(folder);
     if (is_done) return {};
     return fail(error == EEXIST ? Errc::already_exists : Errc::io,
                 "cannot create '" + path.string() + "': " + std::strerror(error));

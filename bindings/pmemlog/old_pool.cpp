@@ -8,6 +8,7 @@
 
 #include <cstring>
 
+#include "os/file.hpp"
 #include "pmemlog/byte_log.hpp"
 
 namespace cinnabar::pmemlog {
@@ -51,13 +52,11 @@ Result<OldPool> map_old(int file, const std::string& name) {
 
 Result<OldPool> OldPool::open(const std::filesystem::path& path) {
     const std::string name = "'" + path.string() + "'";
-    const int file = ::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    if (file < 0)
+    const os::Descriptor file = os::Descriptor::open(path, O_RDONLY | O_NONBLOCK);
+    if (!file.valid())
         return fail(errno == ENOENT ? Errc::not_found : Errc::io,
                     "cannot open " + name + ": " + std::strerror(errno));
-    auto pool = map_old(file, name);
-    ::close(file);
-    return pool;
+    return map_old(file.get(), name);
 }
 
 }  // namespace cinnabar::pmemlog

@@ -14,6 +14,7 @@
 
 #include "c/arguments.hpp"
 #include "c/handles.hpp"
+#include "os/file.hpp"
 #include "pmemlog/byte_log.hpp"
 #include "pmemlog/old_pool.hpp"
 #include "pmemlog/prepared_file.hpp"
@@ -91,8 +92,8 @@ ByteLog& to_change(OpenLog& pool) {
 class ExistingFile {
   public:
     explicit ExistingFile(const std::string& path)
-        : file_(::open(path.c_str(), O_RDWR | O_CLOEXEC | O_NONBLOCK | O_NOCTTY)) {
-        if (file_ < 0) {
+        : file_(os::Descriptor::open(path, O_RDWR | O_NONBLOCK)) {
+        if (!file_.valid()) {
             const int number = errno == EISDIR ? EINVAL : errno;
             refuse_with(number, "open '" + path + "'");
         }
@@ -100,14 +101,13 @@ class ExistingFile {
     ExistingFile(const ExistingFile&) = delete;
     ExistingFile& operator=(const ExistingFile&) = delete;
     ~ExistingFile() {
-        ::flock(file_, LOCK_UN);  // A child that was forked meanwhile would keep the lock.
-        ::close(file_);
+        ::flock(get(), LOCK_UN);  // A child that was forked meanwhile would keep the lock.
     }
 
-    int get() const { return file_; }
+    int get() const { return file_.get(); }
 
   private:
-    const int file_;
+    const os::Descriptor file_;
 };
 
 Result<ByteLog> open_or_advise(const char* path, bool read_only) {

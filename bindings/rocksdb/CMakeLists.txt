@@ -3,7 +3,7 @@
 add_library(cinnabar_wal_pool STATIC
             database.cpp manifest.cpp markers.cpp plain_files.cpp wal_pool.cpp)
 set_target_properties(cinnabar_wal_pool PROPERTIES POSITION_INDEPENDENT_CODE ON)
-target_include_directories(cinnabar_wal_pool INTERFACE .. PRIVATE ${cinnabar_SOURCE_DIR}/engine)
+target_include_directories(cinnabar_wal_pool INTERFACE .. PUBLIC ${cinnabar_SOURCE_DIR}/engine)
 target_link_libraries(cinnabar_wal_pool PUBLIC cinnabar::log PRIVATE cinnabar_flags)
 
 if(NOT CINNABAR_BUILD_BINDINGS OR NOT CINNABAR_WITH_ROCKSDB OR NOT LIBROCKSDB_FOUND)

@@ -110,7 +110,7 @@ Exported export_without_current(const Path& pool, const Path& folder, Path wal_f
         refuse(Errc::not_found,
                shown(folder) + " is not a RocksDB database: it has no file CURRENT or IDENTITY");
     check_no_other_user(owner, pool, folder, "use a copy of the pool");
-    const StdioFile lock = lock_database(folder);
+    const os::Descriptor lock = lock_database(folder);
     if (owner.accepts(kNoToken)) return {};
     if (is_same(wal_folder, folder))
         wal_folder = wal_folder_of(owner, pool, folder).value_or(folder);
@@ -321,7 +321,7 @@ Exported export_database(const Path& pool, const Path& folder, const Path& wal_f
                                     " is not a RocksDB database: it has no file CURRENT; if that "
                                     "was lost, use --salvage, and then repair the database");
     check_pool_exists(pool, folder);
-    const StdioFile lock = lock_database(folder);
+    const os::Descriptor lock = lock_database(folder);
     if (current.token == kNoToken && Placeholder::all_in(wal_folder).empty()) {
         sync_folder(folder);  // An earlier export may have failed in its last sync.
         return {};

@@ -82,12 +82,12 @@ std::optional<Fragment> take_fragment(std::string_view& block) {
 
 uint64_t first_live_in_manifest(const Path& manifest) {
     using Type = Fragment::Type;
-    const StdioFile file(std::fopen(manifest.c_str(), "re"), std::fclose);
+    const os::File file = os::File::open_quietly(manifest);
     std::string buffer(kBlockBytes, '\0');
     std::optional<std::string> edit;  // It is absent if an earlier fragment was corrupt.
     uint64_t first_live = 0;
-    while (file && std::feof(file.get()) == 0 && std::ferror(file.get()) == 0) {
-        const size_t length = std::fread(buffer.data(), 1, buffer.size(), file.get());
+    for (uint64_t offset = 0, length = kBlockBytes; length == kBlockBytes; offset += length) {
+        length = file.read(offset, std::as_writable_bytes(std::span(buffer))).value_or(0);
         std::string_view block(buffer.data(), length);
         while (const auto fragment = take_fragment(block)) {
             if (fragment->type == Type::whole || fragment->type == Type::first) edit.emplace();

@@ -7,8 +7,6 @@
 #include <cerrno>
 #include <utility>
 
-#include "os/file.hpp"
-
 namespace cinnabar::rocks {
 
 namespace {
@@ -40,12 +38,13 @@ bool is_same(const Path& one, const Path& other) {
 }
 
 std::optional<std::string> read_head(const Path& path) {
-    const StdioFile file(std::fopen(path.c_str(), "re"), std::fclose);
-    if (!file && (errno == ENOENT || errno == ENOTDIR)) return {};
-    check_call(file != nullptr, "open", path);
+    const os::Descriptor file = os::Descriptor::open(path, O_RDONLY);
+    if (!file.valid() && (errno == ENOENT || errno == ENOTDIR)) return {};
+    check_call(file.valid(), "open", path);
     std::string head(16 << 10, '\0');
-    head.resize(std::fread(head.data(), 1, head.size(), file.get()));
-    check_call(std::ferror(file.get()) == 0, "read", path);
+    const auto length = os::File(file.get(), path).read(0, std::as_writable_bytes(std::span(head)));
+    check_call(length.has_value(), "read", path);
+    head.resize(*length);
     return head;
 }
 
@@ -53,16 +52,17 @@ void replace_file(const Path& path, const Path& like, const std::function<std::s
     const Path draft = path.native() + ".cinnabar-new";
     ::unlink(draft.c_str());
     Result<void> done = attempt([&] {
-        const StdioFile file(std::fopen(draft.c_str(), "wxe"), std::fclose);
-        check_call(file != nullptr, "create", draft);
-        const int descriptor = ::fileno(file.get());
-        if (struct stat model = {}; ::stat(like.c_str(), &model) == 0) {
-            os::File(descriptor, {}).take_owner_of(model);
-            ::fchmod(descriptor, model.st_mode & 0666);
+        const os::Descriptor made = os::Descriptor::open(draft, O_WRONLY | O_CREAT | O_EXCL, 0666);
+        check_call(made.valid(), "create", draft);
+        const os::File file(made.get(), draft);
+        if (const auto model = os::status_of(like)) {
+            file.take_owner_of(*model);
+            ::fchmod(made.get(), model->st_mode & 0666);
         }
-        for (std::string piece; !(piece = next()).empty();)
-            check_call(std::fwrite(piece.data(), piece.size(), 1, file.get()) == 1, "write", draft);
-        check_call(std::fflush(file.get()) == 0 && ::fsync(descriptor) == 0, "write", draft);
+        uint64_t offset = 0;
+        for (std::string piece; !(piece = next()).empty(); offset += piece.size())
+            unwrap(file.write(offset, std::as_bytes(std::span(piece))));
+        check_call(::fsync(made.get()) == 0, "write", draft);
         check_call(std::rename(draft.c_str(), path.c_str()) == 0, "replace", path);
     });
     if (!done) ::unlink(draft.c_str());
@@ -75,25 +75,25 @@ void replace_file(const Path& path, const Path& like, std::string content) {
 }
 
 void sync_folder(const Path& path) {
-    const StdioFile folder(std::fopen(path.c_str(), "re"), std::fclose);
-    check_call(folder && ::fsync(::fileno(folder.get())) == 0, "sync", path);
+    const os::Descriptor folder = os::Descriptor::open(path, O_RDONLY);
+    check_call(folder.valid() && ::fsync(folder.get()) == 0, "sync", path);
 }
 
 void sync_name_of_folder(const Path& path) {
     const Path parent = path / "..";
-    const StdioFile folder(std::fopen(parent.c_str(), "re"), std::fclose);
-    check_call(folder ? ::fsync(::fileno(folder.get())) == 0 || errno == EINVAL || errno == EROFS
-                      : errno == EACCES || errno == EPERM,
+    const os::Descriptor folder = os::Descriptor::open(parent, O_RDONLY);
+    check_call(folder.valid() ? ::fsync(folder.get()) == 0 || errno == EINVAL || errno == EROFS
+                              : errno == EACCES || errno == EPERM,
                "sync", parent);
 }
 
-StdioFile lock_database(const Path& folder) {
+os::Descriptor lock_database(const Path& folder) {
     const Path path = folder / "LOCK";
-    StdioFile file(std::fopen(path.c_str(), "ae"), std::fclose);
-    check_call(file != nullptr, "open", path);
+    os::Descriptor file = os::Descriptor::open(path, O_WRONLY | O_CREAT, 0666);
+    check_call(file.valid(), "open", path);
     struct flock whole = {};
     whole.l_type = F_WRLCK;
-    const bool is_locked = ::fcntl(::fileno(file.get()), F_OFD_SETLK, &whole) == 0;
+    const bool is_locked = ::fcntl(file.get(), F_OFD_SETLK, &whole) == 0;
     if (!is_locked && (errno == EAGAIN || errno == EACCES))
         refuse(Errc::locked, "the database " + shown(folder) + " is open: close it first");
     check_call(is_locked, "lock", path);

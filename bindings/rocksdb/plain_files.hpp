@@ -9,11 +9,11 @@
 #include <string>
 
 #include "cinnabar/result.hpp"
+#include "os/file.hpp"
 
 namespace cinnabar::rocks {
 
 using Path = std::filesystem::path;
-using StdioFile = std::unique_ptr<FILE, int (*)(FILE*)>;
 
 [[noreturn]] void refuse(Errc code, std::string message);
 
@@ -51,6 +51,6 @@ void sync_folder(const Path& path);
 // Syncs the folder's parent, unless that is unreadable or its file system cannot sync a directory.
 void sync_name_of_folder(const Path& path);
 // Takes the lock that RocksDB holds on an open database, until the result is destroyed.
-StdioFile lock_database(const Path& folder);
+os::Descriptor lock_database(const Path& folder);
 
 }  // namespace cinnabar::rocks

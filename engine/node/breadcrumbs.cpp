@@ -18,6 +18,7 @@
 #include <utility>
 
 #include "node/manager.hpp"
+#include "os/file.hpp"
 
 namespace cinnabar {
 
@@ -39,11 +40,11 @@ std::string new_name(const Tid& tid) {
 // Its number, when it began, and in which life of the machine. Empty: that cannot be read.
 std::string name_of_process(int pid) {
     constexpr int kStartField = 20;  // behind the command, which may hold anything
-    std::string stat, start, boot;
+    std::string stat, start;
     std::getline(std::ifstream("/proc/" + std::to_string(pid) + "/stat"), stat, '\0');
     std::istringstream fields(stat.substr(stat.rfind(')') + 1));
     for (int field = 0; field < kStartField; ++field) fields >> start;
-    std::ifstream("/proc/sys/kernel/random/boot_id") >> boot;
+    const std::string boot = os::boot_id();
     return fields && !boot.empty() ? std::to_string(pid) + " since " + start + " of boot " + boot
                                    : "";
 }
@@ -115,7 +116,7 @@ Result<Breadcrumb> Breadcrumbs::socket(int descriptor, std::string what) {
 }
 
 Result<Breadcrumb> Breadcrumbs::lock(const std::filesystem::path& file) {
-    const int descriptor = ::open(file.c_str(), O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
+    const int descriptor = os::Descriptor::open(file, O_RDONLY | O_CREAT).release();
     if (descriptor < 0) return cannot("open", file);
     Result<Breadcrumb> left;
     if (::flock(descriptor, LOCK_EX | LOCK_NB) == 0)
@@ -138,9 +139,8 @@ Result<Breadcrumb> Breadcrumbs::temporary_file(const std::filesystem::path& fold
     std::error_code error;  // the next life may run in another folder
     const std::string path = std::filesystem::absolute(folder / new_name(tid_), error);
     return trail_.leave_lasting(tid_, Kind::temporary_file, {}, path, [&]() -> Result<void> {
-        const int descriptor = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-        if (descriptor < 0) return cannot("create a file in", folder);
-        ::close(descriptor);
+        if (!os::Descriptor::open(path, O_WRONLY | O_CREAT | O_EXCL).valid())
+            return cannot("create a file in", folder);
         return {};
     });
 }

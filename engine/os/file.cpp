@@ -11,8 +11,16 @@
 
 namespace cinnabar::os {
 
-Descriptor Descriptor::open(const std::filesystem::path& path, int flags) {
-    Descriptor file(::open(path.c_str(), flags | O_CLOEXEC | O_NOCTTY, S_IRUSR | S_IWUSR));
+Descriptor Descriptor::open(const std::filesystem::path& path, int flags, mode_t mode) {
+    return adopt(::open(path.c_str(), flags | O_CLOEXEC | O_NOCTTY, mode));
+}
+
+Descriptor Descriptor::open_at(int directory, const char* name, int flags, mode_t mode) {
+    return adopt(::openat(directory, name, flags | O_CLOEXEC | O_NOCTTY, mode));
+}
+
+Descriptor Descriptor::adopt(int number) {
+    Descriptor file(number);
     return file.valid() && file.get() <= STDERR_FILENO ? file.duplicate() : std::move(file);
 }
 

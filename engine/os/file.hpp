@@ -26,14 +26,18 @@ class Descriptor {
         if (number_ >= 0) ::close(number_);
     }
 
-    // These two set errno if they fail. The result is closed by exec, and is never a standard
+    // These set errno if they fail. The result is closed by exec, and is never a standard
     // descriptor: if the program has closed its output, what it prints must not land in the file.
-    // A new file gets mode 0600.
-    static Descriptor open(const std::filesystem::path& path, int flags);
+    static Descriptor open(const std::filesystem::path& path, int flags, mode_t mode = 0600);
+    static Descriptor open_at(int directory, const char* name, int flags, mode_t mode);
+    // Takes the result of another call that makes a descriptor which exec closes.
+    static Descriptor adopt(int number);
     Descriptor duplicate() const;
 
     int get() const { return number_; }
     bool valid() const { return number_ >= 0; }
+    // The caller closes it.
+    int release() { return std::exchange(number_, -1); }
 
   private:
     int number_;

@@ -13,6 +13,7 @@
 #include <system_error>
 
 #include "os/error.hpp"
+#include "os/file.hpp"
 #include "os/thread.hpp"
 
 namespace cinnabar::services {
@@ -49,6 +50,10 @@ std::string parent_path(const std::string& path) {
 
 std::string last_name(const std::string& path) {
     return path.substr(path.rfind('/') + 1);
+}
+
+OpenFile OpenFile::at_path(const std::string& path, int flags) {
+    return {checked(os::Descriptor::open(path, flags).release(), "open", path), path};
 }
 
 OpenFile& OpenFile::operator=(OpenFile&& other) noexcept {
@@ -100,8 +105,9 @@ void OpenFile::write(uint64_t offset, std::string_view bytes) const {
 // O_NONBLOCK keeps a FIFO that was swapped in from blocking the call.
 OpenFile OpenFile::open(const std::string& name, int flags) const {
     std::string path = child_path(path_, name);
-    const int opened = ::openat(descriptor_, name.empty() ? "." : name.c_str(),
-                                flags | O_NOFOLLOW | O_CLOEXEC | O_NONBLOCK | O_NOCTTY, 0666);
+    const int opened = os::Descriptor::open_at(descriptor_, name.empty() ? "." : name.c_str(),
+                                               flags | O_NOFOLLOW | O_NONBLOCK, 0666)
+                           .release();
     checked(opened, "open", path);
     return {opened, std::move(path)};
 }
@@ -113,8 +119,9 @@ std::optional<OpenFile> OpenFile::find_directory(const std::string& path) const 
         const size_t end = std::min(path.find('/', begin), path.size());
         const std::string name = path.substr(begin, end - begin);
         std::string shown = child_path(path_, path.substr(0, end));
-        const int next = ::openat(directory ? directory->descriptor_ : descriptor_, name.c_str(),
-                                  O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+        const int next = os::Descriptor::open_at(directory ? directory->descriptor_ : descriptor_,
+                                                 name.c_str(), O_PATH | O_DIRECTORY | O_NOFOLLOW, 0)
+                             .release();
         if (next < 0 && (errno == ENOENT || errno == ENOTDIR || errno == ELOOP)) return {};
         checked(next, "open", shown);
         directory.emplace(next, std::move(shown));

@@ -34,6 +34,8 @@ std::string last_name(const std::string& path);
 class OpenFile {
   public:
     OpenFile(int descriptor, std::string path) : descriptor_(descriptor), path_(std::move(path)) {}
+    // Unlike the methods, it follows symbolic links.
+    static OpenFile at_path(const std::string& path, int flags);
     OpenFile(OpenFile&& other) noexcept
         : descriptor_(std::exchange(other.descriptor_, -1)),
           is_borrowed_(other.is_borrowed_),

@@ -40,6 +40,11 @@ ONLY_IN = (
       "bindings/pmemlog/prepared_file.cpp", "engine/services/folder.cpp",
       "bindings/rocksdb/plain_files.cpp"),
      "pages are written back by engine/medium and engine/os; the interposer has its own msync"),
+    # The crash tester runs the program's processes, and interposes these calls in them.
+    (r"(?<![\w>])::(open|openat|creat|v?fork|_Fork)\s*\(|\b(fopen|ofstream|fstream(?!>))\b",
+     ("engine/os", "engine/crashkit", "engine/verify", "bindings/examples", "bench", "tests",
+      "tools"),
+     "a library opens files and starts processes through engine/os"),
     (r"\b(memset|memmove|bzero)\s*\(",
      ("engine/base", "engine/format", "engine/medium", "engine/pool", "engine/crashkit/sim",
       "engine/crashkit/crash", "engine/verify/log", "bench", "tests", "tools"),

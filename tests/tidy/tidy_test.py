@@ -68,6 +68,8 @@ class Tidy(unittest.TestCase):
             ("pmemobj_close(a);", "engine/pool/pmemobj"),
             ("f(kHeapOffset);", "engine/pool/pmemobj"),
             ("format::look(a, 0, true);", "engine/format"),
+            ("::open(a, 0);", "engine/os"), ("std::fopen(a, b);", "engine/os"),
+            ("::fork();", "engine/os"),
             ("msync(a, 1, 2);", "engine/os"), ("memset(a, 0, 1);", "engine/format"),
             ("std::memcpy(to, a, 1);", "engine/crashkit/sim"), ("std::cout << 1;", "tools"),
             ("#include <libpmem.h>", "engine/medium"),

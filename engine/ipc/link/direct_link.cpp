@@ -56,7 +56,7 @@ Result<Endpoints> look_up(const DirectAddress& address) {
 
 // Takes the socket away from Asio, whose thread would otherwise be woken for every packet.
 void hand_to(Connection& connection, Protocol::socket& socket) {
-    os::Descriptor descriptor(socket.release());
+    os::Descriptor descriptor = os::Descriptor::adopt(socket.release());
     const int yes = 1;
     ::setsockopt(descriptor.get(), IPPROTO_TCP, TCP_NODELAY, &yes, sizeof yes);
     ::fcntl(descriptor.get(), F_SETFD, FD_CLOEXEC);

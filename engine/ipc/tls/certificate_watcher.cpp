@@ -33,7 +33,7 @@ bool Revocations::contains(X509& certificate) const {
 // gRPC reads the key and the chain separately, and tries again if the modification time changes.
 Result<void> CertificateWatcher::Copy::replace(const std::string& wanted) {
     if (wanted == content) return {};
-    os::Descriptor next(::memfd_create("cinnabar-pem", MFD_CLOEXEC));
+    os::Descriptor next = os::Descriptor::adopt(::memfd_create("cinnabar-pem", MFD_CLOEXEC));
     ++version;
     const std::array<timespec, 2> times = {{{version, 0}, {version, 0}}};
     if (!next.valid() ||

@@ -46,7 +46,7 @@ template <class T>
 Result<std::vector<std::shared_ptr<T>>> read_pem(const std::string& path, const std::string& what,
                                                  PemReader<T> read, void (*release)(T*),
                                                  size_t most = SIZE_MAX) {
-    const os::Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+    const os::Descriptor file = os::Descriptor::open(path, O_RDONLY | O_NONBLOCK);
     if (!file.valid()) {
         const std::string reason = std::generic_category().message(errno);
         return fail(Errc::not_found, "cannot read '" + path + "', " + what + ": " + reason);

@@ -37,8 +37,7 @@ bool leaves_transaction_usable(Errc code) {
 }
 
 OpenFile open_source(const std::filesystem::path& source) {
-    const int opened = ::open(source.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
-    return {services::checked(opened, "open", source.native()), source};
+    return OpenFile::at_path(source, O_RDONLY | O_NONBLOCK);
 }
 
 }  // namespace
@@ -247,9 +246,8 @@ Result<void> TransactionalFiles::Transactions::checkpoint() {
 
 void TransactionalFiles::Transactions::open_folder() {
     const std::string name(kStagingName);
-    const int descriptor = services::checked(
-        ::open(path_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC), "open", path_.native());
-    folder_.emplace(descriptor, path_.native());
+    const int descriptor =
+        folder_.emplace(OpenFile::at_path(path_, O_RDONLY | O_DIRECTORY)).descriptor();
     if (::mkdirat(descriptor, name.c_str(), 0700) != 0 && errno != EEXIST)
         services::throw_errno("create a directory in", path_.native());
     area_ = folder_->open(name, O_RDONLY | O_DIRECTORY);

@@ -94,11 +94,13 @@ std::string region_header(uint64_t id, uint64_t bytes, uint64_t generation) {
     return header;
 }
 
+OpenFile directory_of(const std::filesystem::path& path) {
+    return OpenFile::at_path(path.has_parent_path() ? path.parent_path() : ".",
+                             O_RDONLY | O_DIRECTORY);
+}
+
 void create_region_file(const RegionOptions& region) {
-    const std::filesystem::path parent = region.path.parent_path() / ".";
-    const OpenFile directory(checked(::open(parent.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC),
-                                     "open", parent.native()),
-                             region.path.parent_path());
+    const OpenFile directory = directory_of(region.path);
     const std::string name = region.path.filename(), draft = name + ".cinnabar-creating";
     const OpenFile file = directory.open(draft, O_WRONLY | O_CREAT | O_TRUNC);
     const Result<void> made = caught([&] {
@@ -111,12 +113,6 @@ void create_region_file(const RegionOptions& region) {
     });
     ::unlinkat(directory.descriptor(), draft.c_str(), 0);
     if (!made) throw Error(made.error());
-}
-
-void sync_name_of(const std::filesystem::path& path) {
-    const std::filesystem::path parent = path.parent_path() / ".";
-    OpenFile(checked(::open(parent.c_str(), O_RDONLY | O_CLOEXEC), "open", parent.native()), parent)
-        .sync();
 }
 
 }  // namespace
@@ -312,11 +308,7 @@ Regions::File Regions::open_file(const RegionOptions& region,
         if (listed) refuse(Errc::not_found, "is missing: put the file back, or correct the path");
         create_region_file(region);
     }
-    const auto open = [&] {
-        return OpenFile(checked(::open(region.path.c_str(), O_RDWR | O_CLOEXEC | O_NONBLOCK),
-                                "open", region.path.native()),
-                        region.path);
-    };
+    const auto open = [&] { return OpenFile::at_path(region.path, O_RDWR | O_NONBLOCK); };
     File opened{open()};
     const struct statx status = opened.file.status().value();
     const std::string header =
@@ -364,7 +356,7 @@ Regions::File Regions::open_file(const RegionOptions& region,
             refuse_moment(opened.file, "from another copy of");
         opened.read_trailer();
     }
-    if (!listed) sync_name_of(region.path);
+    if (!listed) directory_of(region.path).sync();
     return opened;
 }
 

@@ -1,5 +1,7 @@
 """RecoverableMemory, in both modes."""
 import contextlib
+import subprocess
+import sys
 
 import pytest
 
@@ -76,3 +78,14 @@ def test_closing_the_node_aborts_an_open_edit(opened):
     with pytest.raises(cnb.Closed):
         edit.read(0, 4)
     assert first_bytes(opened) == bytes(4)
+
+
+def test_a_program_without_standard_output_does_not_print_into_its_region(pool):
+    program = """if True:
+        import cinnabar_log as cnb, ctypes, os
+        os.close(1)
+        with cnb.Node("pool", [cnb.RecoverableMemory("memory", [("region", 65536)])]):
+            assert ctypes.CDLL(None).write(1, b"progress", 8) == -1
+        """
+    for _ in range(2):
+        subprocess.run([sys.executable, "-c", program], check=True)
