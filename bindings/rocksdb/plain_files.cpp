@@ -56,7 +56,7 @@ void replace_file(const Path& path, const Path& like, const std::function<std::s
         check_call(made.valid(), "create", draft);
         const os::File file(made.get(), draft);
         if (const auto model = os::status_of(like)) {
-            file.take_owner_of(*model);
+            os::change_owner(made.get(), model->st_uid, model->st_gid);
             ::fchmod(made.get(), model->st_mode & 0666);
         }
         uint64_t offset = 0;

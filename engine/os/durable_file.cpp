@@ -114,7 +114,7 @@ std::optional<Owner> other_owner_of(const std::optional<struct stat>& file) {
 }
 
 void give_to(const std::optional<Owner>& owner, const File& file) {
-    if (owner) std::ignore = ::fchown(file.descriptor(), owner->user, owner->group);
+    if (owner) change_owner(file.descriptor(), owner->user, owner->group);
 }
 
 // A file system that cannot sync a directory returns EINVAL.

@@ -6,8 +6,11 @@
 #include <sys/uio.h>
 
 #include <array>
+#include <atomic>
+#include <tuple>
 
 #include "os/dax.hpp"
+#include "os/trial.hpp"
 
 namespace cinnabar::os {
 
@@ -105,12 +108,6 @@ Result<void> File::sync() const {
     return ::fdatasync(descriptor_) == 0 ? Result<void>() : failed_to("sync", path_);
 }
 
-bool File::take_owner_of(const struct stat& model) const {
-    const auto own = status();
-    return (own && own->st_uid == model.st_uid && own->st_gid == model.st_gid) ||
-           ::fchown(descriptor_, model.st_uid, model.st_gid) == 0;
-}
-
 Result<void> File::resize(uint64_t bytes) const {
     const uint64_t present = size();
     int number = bytes <= present ? 0 : is_allowed_size(bytes) ? EINTR : EFBIG;
@@ -129,6 +126,16 @@ std::optional<struct stat> status_of(const std::filesystem::path& path) {
 
 bool is_same_file(const std::optional<struct stat>& one, const std::optional<struct stat>& other) {
     return one && other && one->st_dev == other->st_dev && one->st_ino == other->st_ino;
+}
+
+int change_owner(int descriptor, uid_t user, gid_t group) {
+    const auto now = File(descriptor, {}).status();
+    if (now && now->st_uid == user && now->st_gid == group) return 0;
+    static std::atomic<bool> is_allowed = false;
+    if (!is_allowed) is_allowed = survives_filter([] { std::ignore = ::fchown(-1, 0, 0); });
+    if (is_allowed) return ::fchown(descriptor, user, group);
+    errno = EPERM;
+    return -1;
 }
 
 std::string boot_id() {

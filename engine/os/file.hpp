@@ -88,9 +88,6 @@ class File {
         auto done = write(offset, std::as_bytes(std::span(&value, 1)));
         return done ? sync() : done;
     }
-    // Returns false if the system refuses. A hardened service may not even ask, so it makes no call
-    // if the file has that owner and group.
-    bool take_owner_of(const struct stat& model) const;
     // Cuts the file, or allocates blocks up to the new size.
     Result<void> resize(uint64_t bytes) const;
 
@@ -103,6 +100,8 @@ class File {
 std::optional<struct stat> status_of(const std::filesystem::path& path);
 // It is false if either is unknown.
 bool is_same_file(const std::optional<struct stat>& one, const std::optional<struct stat>& other);
+// As fchown, but a filter of system calls that would kill the process gives EPERM.
+int change_owner(int descriptor, uid_t user, gid_t group);
 // It differs for each start of each machine. It is empty without /proc/sys.
 std::string boot_id();
 // The kernel refuses a larger file with SIGXFSZ, which ends the process. So callers ask first.

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/memory_shortage.hpp"
+#include "os/file.hpp"
 
 namespace cinnabar::python {
 
@@ -22,7 +23,8 @@ thread_local Starting* starting = nullptr;
 
 }  // namespace
 
-Completions::Completions() : event_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
+Completions::Completions()
+    : event_(os::Descriptor::adopt(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)).release()) {
     if (event_ >= 0) return;
     PyErr_SetFromErrno(PyExc_OSError);
     throw py::error_already_set();

@@ -151,6 +151,9 @@ class WorkerCarrier final : public UcxCarrier {
             return enough;
         const ucs_status_t status = ucx_.ep_create(worker_, &parameters, &endpoint_);
         if (status == UCS_OK) return {};
+        if (status == UCS_ERR_ENDPOINT_TIMEOUT && !context_->scope().empty())
+            return fail(Errc::unavailable,
+                        "UCX cannot find the other process in /proc: use tcp:// or ipc://");
         return fail(Errc::unavailable,
                     text_of(status) + ": give both nodes the same ucx_transports, or use tcp://");
     }

@@ -60,8 +60,9 @@ std::filesystem::path follow_links(std::filesystem::path path) {
 // file stays private unless it can join the group.
 void copy_access(int from, int to) {
     struct stat status = {};
-    if (::fstat(from, &status) == 0 && (os::File(to, {}).take_owner_of(status) ||
-                                        ::fchown(to, static_cast<uid_t>(-1), status.st_gid) == 0))
+    if (::fstat(from, &status) == 0 &&
+        (os::change_owner(to, status.st_uid, status.st_gid) == 0 ||
+         os::change_owner(to, static_cast<uid_t>(-1), status.st_gid) == 0))
         ::fchmod(to, status.st_mode & DEFFILEMODE);
 }
 

@@ -17,6 +17,7 @@
 #include <sstream>
 #include <tuple>
 
+#include "os/file.hpp"
 #include "services/state/state_format.hpp"
 
 namespace cinnabar::services {
@@ -146,8 +147,8 @@ Result<void> set_metadata(const OpenFile& file, const Metadata& wanted, std::str
     const int own = file.descriptor();
     Metadata now = metadata_of(file);
     if (now.owner != wanted.owner || now.group != wanted.group) {
-        attempt(::fchown(own, static_cast<uid_t>(-1), wanted.group), "the group");
-        attempt(::fchown(own, wanted.owner, static_cast<gid_t>(-1)), "the owner");
+        attempt(os::change_owner(own, static_cast<uid_t>(-1), wanted.group), "the group");
+        attempt(os::change_owner(own, wanted.owner, static_cast<gid_t>(-1)), "the owner");
         now = metadata_of(file);
     }
     if (now.attributes != wanted.attributes) {

@@ -27,12 +27,12 @@ def add(request):
     with memory.edit(request.tid) as edit:
         edit.write(0, b"kept")
 
-addresses = ["ipc://socket"] + ["ucx://shared"] * ("ucx" in os.environ["CINNABAR_LINKS"])
+has_ucx = "ucx" in os.environ["CINNABAR_LINKS"] and os.path.exists("/proc/self")
+address = ("ucx://" if has_ucx else "ipc://") + os.path.abspath("socket")
 with (cnb.RpcNode("server", [counter, memory], plain_text=True) as server,
-      cnb.RpcNode("client", id=2, peers=addresses[-1:], plain_text=True) as client):
+      cnb.RpcNode("client", id=2, peers=[address], plain_text=True) as client):
     server.handle("add", add)
-    for address in addresses:
-        server.serve(address)
+    server.serve(address)
     client.wait_for(address, 60)
     client.run_transaction(lambda tid: client.call(tid, address, "add"))
     server.run_transaction(lambda tid: counter.lock(tid, "key"))
@@ -96,6 +96,7 @@ def finish(process, code=0):
 def test_two_nodes_recover_from_a_kill(start):
     for pool in "server", "client":
         finish(start("cinnabar", "create", pool, "--size", "12M"))
+    os.chown("client", -1, 4711)  # The mirror cannot get that group.
     finish(start("cinnabar", "mirror", "client", "mirror"))
     assert finish(start(sys.executable, "-c", SERVICE, "kill"), -signal.SIGKILL) == b"1\n"
     assert finish(start(sys.executable, "-c", SERVICE, "close")) == b"2\n"
