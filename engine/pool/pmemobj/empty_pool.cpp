@@ -6,6 +6,7 @@
 #include "os/fork_cleanup.hpp"
 #include "pool/catalogue/tables.hpp"
 #include "pool/file/growth.hpp"
+#include "pool/pmemobj/blank_pool.hpp"
 #include "pool/pmemobj/layout.hpp"
 #include "pool/pmemobj/pool_mapping.hpp"
 #include "pool/pmemobj/setting.hpp"
@@ -34,11 +35,13 @@ constexpr uint64_t round_up(uint64_t value, uint64_t unit) {
 // keep the new pool locked.
 class OpenPool {
   public:
-    OpenPool(const std::filesystem::path& path, uint64_t pool_bytes) {
+    OpenPool(const std::filesystem::path& path, uint64_t pool_bytes, bool is_blank_pool) {
         const os::ForkBarrier barrier;
         const Setting allocates("fallocate.at_create", false);
         const Setting touches_all("prefault.at_create", false);
-        pool_ = ObjectPool::create(path, 0, 0);
+        const Setting touches_all_at_open("prefault.at_open", false);
+        const Setting discards_changes("copy_on_write.at_open", false);
+        pool_ = is_blank_pool ? ObjectPool::open(path) : ObjectPool::create(path, 0, 0);
         cleanup_.emplace([this, pool_bytes] { os::revoke_mapping(pool_.handle(), pool_bytes); });
     }
     OpenPool(const OpenPool&) = delete;
@@ -111,7 +114,10 @@ Result<FoundCatalogue> make(const os::File& file, const CreateOptions& options) 
     if (auto done = os::fill_randomly(std::as_writable_bytes(std::span(block.pool_id))); !done)
         return fail(std::move(done.error()));
 
-    OpenPool pool(file.path(), file.size());
+    const bool is_blank_pool = !can_pmemobj_create();
+    if (is_blank_pool)
+        if (auto done = write_blank_pool(file); !done) return fail(std::move(done.error()));
+    OpenPool pool(file.path(), file.size(), is_blank_pool);
     Root& root = pool->root();
     if (pmemobj_alloc(pool->handle(), &root.catalogue, sizeof(Catalogue) + kPageBytes,
                       kCatalogueType, nullptr, nullptr) != 0)

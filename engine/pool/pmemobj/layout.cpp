@@ -8,14 +8,6 @@ namespace cinnabar::pool {
 
 namespace {
 
-struct LogHeader {
-    uint64_t sum;
-    uint64_t next;  // a log that continues this one; our changes never need one
-    uint64_t capacity_bytes;
-    std::array<uint64_t, 5> more;
-};
-static_assert(sizeof(LogHeader) == 64);
-
 // In an undo log, the old bytes of what a transaction changes. The log is empty where
 // kind_and_offset is zero; an entry of an ended transaction may stand there, too.
 struct UndoEntry {
@@ -29,13 +21,6 @@ constexpr int kKindShift = 61;
 constexpr uint64_t kLastWordKind = 2;
 constexpr uint64_t kWordEntryBytes = 16;
 
-// Each lane holds two redo logs, whose content libpmemobj verifies, and an undo log. Before it does
-// it walks over the entries of a redo log, and for ever where one has a kind that there is not.
-struct LogPlace {
-    uint64_t offset;  // in the lane
-    uint64_t capacity_bytes;
-};
-constexpr std::array<LogPlace, 3> kLogs = {{{0, 192}, {256, 640}, {kUndoLogOffset, 2048}}};
 constexpr uint64_t kUndoEntryOffset = kLogs[2].offset + sizeof(LogHeader);
 static_assert(kUndoEntryOffset + kLogs[2].capacity_bytes == kLaneBytes);
 static_assert(kUndoHeadBytes == sizeof(LogHeader) + sizeof(UndoEntry));

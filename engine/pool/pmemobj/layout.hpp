@@ -24,7 +24,9 @@ struct PmemobjHeader {
     std::array<uint32_t, 3> features;
     std::array<uint8_t, 16> poolset_id;
     std::array<std::array<uint8_t, 16>, 5> part_ids;  // own, two neighbour parts, two replicas
-    std::array<uint8_t, 22> unused;
+    uint64_t created;                                 // Seconds since 1970.
+    uint64_t alignments;
+    std::array<uint8_t, 6> class_and_byte_order;  // As in ELF, and then zeros.
     uint16_t machine;  // This is the ELF number of the processor that made the pool.
 };
 static_assert(offsetof(PmemobjHeader, part_ids) == 40 && offsetof(PmemobjHeader, machine) == 142);
@@ -61,6 +63,22 @@ inline constexpr uint64_t kLaneBytes = 3072;
 inline constexpr uint64_t kUndoLogOffset = 960;
 inline constexpr uint64_t kUndoHeadBytes = 88;
 
+struct LogHeader {
+    uint64_t sum;
+    uint64_t next;  // a log that continues this one; our changes never need one
+    uint64_t capacity_bytes;
+    std::array<uint64_t, 5> more;
+};
+static_assert(sizeof(LogHeader) == 64);
+
+// Each lane holds two redo logs, whose content libpmemobj verifies, and an undo log. Before it does
+// it walks over the entries of a redo log, and for ever where one has a kind that there is not.
+struct LogPlace {
+    uint64_t offset;  // in the lane
+    uint64_t capacity_bytes;
+};
+inline constexpr std::array<LogPlace, 3> kLogs = {{{0, 192}, {256, 640}, {kUndoLogOffset, 2048}}};
+
 // The heap is made of chunks, and its zones of so many at most.
 inline constexpr uint64_t kChunkBytes = 256 << 10;
 inline constexpr uint64_t kChunksPerZone = 65528;
@@ -81,6 +99,17 @@ struct ChunkHeader {
     uint32_t chunks;
 };
 static_assert(sizeof(ChunkHeader) == 8);
+
+struct HeapHeader {
+    std::array<char, 16> signature = {"MEMORY_HEAP_HDR"};
+    uint64_t major = 1;
+    uint64_t minor = 0;
+    uint64_t unused = 0;
+    uint64_t chunk_bytes = kChunkBytes;
+    uint64_t chunks_per_zone = kChunksPerZone;
+
+    bool operator==(const HeapHeader&) const = default;
+};
 
 inline constexpr uint64_t kHeapHeaderBytes = 1024;
 inline constexpr uint64_t kZoneHeadersBytes =

@@ -19,17 +19,6 @@ constexpr uint64_t kCleanMarkOffset = kLanesOffset - sizeof(uint64_t);
 constexpr ByteRange kSummedRanges[] = {
     {0, 2048}, {4088, 8}, {kDescriptorOffset, 2048}, {kHeapOffset, kHeapHeaderBytes}};
 
-struct HeapHeader {
-    std::array<char, 16> signature = {"MEMORY_HEAP_HDR"};
-    uint64_t major = 1;
-    uint64_t minor = 0;
-    uint64_t unused = 0;
-    uint64_t chunk_bytes = kChunkBytes;
-    uint64_t chunks_per_zone = kChunksPerZone;
-
-    bool operator==(const HeapHeader&) const = default;
-};
-
 // Returns the first part that differs from the tested layout, or null. The probe has checked the
 // format's number and the lanes.
 const char* untested_part(const os::File& file) {

@@ -106,7 +106,8 @@ def test_two_nodes_recover_from_a_kill(start):
     follower.terminate()
     finish(follower)
     finish(start("cinnabar", "restore", "--from", "backup", "restored"))
-    finish(start("cinnabar", "check", "restored"))
+    for pool in "server", "client", "restored":
+        subprocess.run(["cinnabar", "check", pool], check=True)
 
 
 def test_a_coordinator_recovers_from_a_kill(start, pool):
