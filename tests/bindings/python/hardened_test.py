@@ -52,8 +52,8 @@ def allowed_calls(unit):
         return {call for name in names
                 for call in (expand(groups[name]) if name.startswith("@") else [name])}
 
-    allowed, denied = re.findall(r"^SystemCallFilter=~?(.*)", unit, re.M)
-    return expand(allowed.split()) - expand(denied.split()) - {"mincore"}
+    allowed, denied, optional = re.findall(r"^SystemCallFilter=~?(.*)", unit, re.M)
+    return (expand(allowed.split()) - expand(denied.split()) | set(optional.split())) - {"mincore"}
 
 
 @pytest.fixture(params=[(b"proc", b"hidepid=invisible,subset=pid"), (b"tmpfs", b"")],
