@@ -198,7 +198,7 @@ Result<void> Resolver::resolve_unlogged(const std::string& gid, const Value& own
         case History::Verdict::presumed_aborted:
             return resolve(gid, owner, State::presumed_aborted, pass);
         case History::Verdict::committed:
-            reporter_.notice("the committed branch " + printable(gid) +
+            reporter_.notice("the committed branch " + one_line(gid) +
                              " has reappeared at the server, and is committed again");
             ledger_.hand_over({gid, 0, session_->server(), State::committed});
             return resolve(gid, owner, State::committed, pass);
@@ -230,7 +230,7 @@ Result<bool> Resolver::terminate_stale_backends(Pass& pass) {
         if (done)
             pass.must_repeat = true;
         else
-            pass.obstacles.insert("cannot terminate the abandoned connection " + printable(name) +
+            pass.obstacles.insert("cannot terminate the abandoned connection " + one_line(name) +
                                   ": " + done.error().message);
     }
     return has_any;
@@ -253,7 +253,7 @@ Result<void> Resolver::resolve(const std::string& gid, const Value& owner, State
     if (state == State::unknown || (state == State::presumed_aborted && made <= restored_)) {
         pass.unknown.insert(gid);
         pass.obstacles.insert(
-            "the outcome of branch " + printable(gid) +
+            "the outcome of branch " + one_line(gid) +
             " is unknown, because the pool or a server is a copy: find it at the other "
             "participants, and run COMMIT PREPARED or ROLLBACK PREPARED");
         return {};
@@ -266,7 +266,7 @@ Result<void> Resolver::resolve(const std::string& gid, const Value& owner, State
     else if (is_race(done.error()))
         pass.must_repeat = true;
     else if (!session_->is_lost())
-        pass.obstacles.insert(std::string(verb_for(state)) + " of branch " + printable(gid) +
+        pass.obstacles.insert(std::string(verb_for(state)) + " of branch " + one_line(gid) +
                               " failed, and will be repeated: " + done.error().message);
     return session_->query("SET ROLE NONE").map([](const Rows&) {});
 }
@@ -330,7 +330,7 @@ Result<void> Resolver::verify(const std::vector<Entry>& absent) {
 void Resolver::show(const Pass& pass) {
     std::set<std::string> texts;
     for (const std::string& gid : pass.unknown)
-        texts.insert("branch " + printable(gid) + " needs an operator");
+        texts.insert("branch " + one_line(gid) + " needs an operator");
     for (const Entry& entry : ledger_.snapshot().detached)
         if (!pass.unknown.contains(entry.gid) && entry.state != State::unknown)
             texts.insert("branch " + entry.gid + " awaits " +

@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <array>
 
+#include "base/escape.hpp"
+
 namespace cinnabar::postgres {
 
 namespace {
@@ -24,9 +26,9 @@ bool is_transient(std::string_view sqlstate) {
 }
 
 Error labelled(Errc code, std::string_view text, std::string_view sqlstate, bool can_retry) {
-    std::string message = printable(text);
+    std::string message = one_line(text);
     message.append(can_retry ? kRetryCanHelp : kRetryCannotHelp).append(kSqlstateLabel);
-    return fail(code, message + printable(sqlstate) + ")").value();
+    return fail(code, message + one_line(sqlstate) + ")").value();
 }
 
 }  // namespace
@@ -35,7 +37,7 @@ Error server_error(const PGresult* result) {
     const char* const message = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
     const char* const sqlstate = PQresultErrorField(result, PG_DIAG_SQLSTATE);
     if (message == nullptr || sqlstate == nullptr)
-        return fail(Errc::aborted, printable(PQresultErrorMessage(result))).value();
+        return fail(Errc::aborted, one_line(PQresultErrorMessage(result))).value();
     std::string text = message;
     for (const char field : {PG_DIAG_MESSAGE_DETAIL, PG_DIAG_MESSAGE_HINT})
         if (const char* const more = PQresultErrorField(result, field))
@@ -52,7 +54,7 @@ Error connection_error(const std::string& message, const std::string& verbose) {
             verbose[at + kSqlstateBytes] == ':')
             sqlstate = verbose.substr(at, kSqlstateBytes);
     }
-    if (sqlstate.empty()) return fail(Errc::unavailable, printable(message)).value();
+    if (sqlstate.empty()) return fail(Errc::unavailable, one_line(message)).value();
     return labelled(Errc::unavailable, message, sqlstate, is_transient(sqlstate));
 }
 
@@ -68,20 +70,16 @@ Error with_cause(const Error& ignored_statement, const Error& cause) {
                     sqlstate_of(ignored_statement), can_retry_help(cause));
 }
 
-std::string printable(std::string_view text) {
+std::string one_line(std::string_view text) {
     std::string line;
-    for (size_t i = 0; i < text.size(); ++i) {
-        const auto byte = static_cast<unsigned char>(text[i]);
-        const bool is_c1_control =
-            byte == 0xC2 && i + 1 < text.size() && (text[i + 1] & 0xE0) == 0x80;
-        if (is_c1_control) ++i;
-        if (byte > ' ' && byte != 0x7F && !is_c1_control)
-            line += text[i];
+    for (const char letter : text) {
+        if (std::string_view(" \t\r\n").find(letter) == std::string_view::npos)
+            line += letter;
         else if (!line.ends_with(' '))
             line += ' ';
     }
     if (line.ends_with(' ')) line.pop_back();
-    return line;
+    return inert(line);
 }
 
 std::string_view sqlstate_of(const Error& error) {

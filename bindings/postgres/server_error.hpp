@@ -20,6 +20,6 @@ Error with_cause(const Error& ignored_statement, const Error& cause);
 bool is_ignored_statement(const Error& error);
 
 // Returns the text on one line and without control characters. Messages of a server quote data.
-std::string printable(std::string_view text);
+std::string one_line(std::string_view text);
 
 }  // namespace cinnabar::postgres

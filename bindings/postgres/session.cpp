@@ -307,7 +307,7 @@ bool Session::is_reusable() const {
 void Session::lose() {
     if (loss_) return;
     loss_ = error_with(Errc::unavailable,
-                       "the connection was lost: " + printable(PQerrorMessage(connection_.get())));
+                       "the connection was lost: " + one_line(PQerrorMessage(connection_.get())));
 }
 
 void Session::send(const std::string& commands) {

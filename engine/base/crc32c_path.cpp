@@ -7,6 +7,8 @@
 #include <cstdlib>
 #include <string>
 
+#include "base/escape.hpp"
+
 namespace cinnabar {
 
 namespace {
@@ -45,9 +47,7 @@ std::string letters_of(std::string_view text) {
 }
 
 Error refused_path(std::string_view value, const std::string& reason) {
-    std::string shown(value.substr(0, 40));
-    std::ranges::replace_if(
-        shown, [](char letter) { return letter < ' ' || letter > '~'; }, '?');
+    const std::string shown = printable(value.substr(0, 40));
     std::string message = std::string(kPathVariable) + "='" + shown + "' " + reason +
                           "; unset it, or choose one of: ";
     for (const Crc32cPath path : kCrc32cPaths) {

@@ -5,6 +5,8 @@
 #include <cstdlib>
 #include <iterator>
 
+#include "base/escape.hpp"
+
 namespace cinnabar {
 
 std::string_view name_of(Errc code) {
@@ -56,13 +58,8 @@ std::string_view name_of(Errc code) {
 // std::exit would destroy static objects while the threads of a node still use them.
 void exit_with(const Error& error) {
     std::fflush(nullptr);
-    std::fprintf(stderr, "%s: ", program_invocation_short_name);
-    for (const char letter : error.message) {  // A path in it must not control the terminal.
-        const auto byte = static_cast<unsigned char>(letter);
-        const bool is_control = (byte < ' ' && byte != '\n') || byte == 0x7F;
-        std::fprintf(stderr, is_control ? "\\x%02x" : "%c", byte);
-    }
-    std::fputc('\n', stderr);
+    std::fprintf(stderr, "%s: %s\n", program_invocation_short_name,
+                 inert(error.message, LineBreaks::kept).c_str());
     std::fflush(stderr);
     std::_Exit(EXIT_FAILURE);
 }

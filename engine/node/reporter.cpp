@@ -2,6 +2,7 @@
 
 #include <cstdio>
 
+#include "base/escape.hpp"
 #include "base/program_signals.hpp"
 
 namespace cinnabar::node {
@@ -11,10 +12,7 @@ void Reporter::alarm(const std::string& text) {
     const ProgramSignals for_its_children;
     if (options_.on_alarm) return options_.on_alarm(text);
     // The text may quote a participant or another node, and must not control a terminal.
-    std::string line = "cinnabar: alarm: " + text;
-    for (char& letter : line)
-        if (static_cast<unsigned char>(letter) < ' ' || letter == '\x7f') letter = '?';
-    line += '\n';
+    const std::string line = "cinnabar: alarm: " + inert(text) + "\n";
     (void)std::fputs(line.c_str(), stderr);
 }
 

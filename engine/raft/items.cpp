@@ -4,6 +4,7 @@
 #include <bit>
 #include <cstring>
 
+#include "base/escape.hpp"
 #include "cinnabar/raft.hpp"
 
 namespace cinnabar::raft {
@@ -76,19 +77,6 @@ bool is_valid(const Item& item) {
     return false;
 }
 
-std::string escaped(std::string_view key) {
-    constexpr std::string_view kDigits = "0123456789abcdef";
-    std::string text;
-    for (const char one : key) {
-        const auto byte = static_cast<uint8_t>(one);
-        if (byte >= ' ' && byte <= '~' && one != '\\')
-            text += one;
-        else
-            text += {'\\', 'x', kDigits[byte / 16], kDigits[byte % 16]};
-    }
-    return text;
-}
-
 }  // namespace
 
 size_t encoded_bytes(const Item& item) {
@@ -143,11 +131,11 @@ std::string text_of(const Item& item) {
         case Item::Kind::bounds:
             return "the bounds " + std::to_string(item.index + 1) + " to " +
                    std::to_string(item.last_index) + group;
-        case Item::Kind::value: return "the value '" + escaped(item.key) + "'" + group;
+        case Item::Kind::value: return "the value '" + printable(item.key, "\\") + "'" + group;
         case Item::Kind::removal: return "the removal" + group;
         case Item::Kind::member: break;
     }
-    return "the Raft member '" + escaped(item.data) + "'";
+    return "the Raft member '" + printable(item.data, "\\") + "'";
 }
 
 }  // namespace cinnabar::raft

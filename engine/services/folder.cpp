@@ -28,17 +28,6 @@ void throw_errno(std::string_view action, std::string_view path) {
                     std::generic_category().message(number));
 }
 
-std::string in_quotes(std::string_view path) {
-    std::string text = "'";
-    for (const char letter : path) {
-        char escaped[8] = {letter};
-        if (static_cast<unsigned char>(letter) < ' ' || letter == '\x7f')
-            std::snprintf(escaped, sizeof escaped, "\\x%02x", static_cast<unsigned char>(letter));
-        text += escaped;
-    }
-    return text + "'";
-}
-
 std::string child_path(const std::string& directory, std::string_view name) {
     return directory + (directory.empty() || name.empty() ? "" : "/") + std::string(name);
 }

@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/escape.hpp"
 #include "services/errors.hpp"
 
 namespace cinnabar::services {
@@ -24,8 +25,6 @@ Number checked(Number result, std::string_view action, std::string_view path) {
     return result;
 }
 
-// The path in quotes, with control characters escaped.
-std::string in_quotes(std::string_view path);
 std::string child_path(const std::string& directory, std::string_view name);
 std::string parent_path(const std::string& path);
 std::string last_name(const std::string& path);

@@ -79,7 +79,7 @@ TEST_P(State, AnAlarmWithoutAHandlerGoesToStandardErrorAsText) {
     testing::internal::CaptureStderr();
     put_and_commit(*node, store_, "a", "1");
     EXPECT_TRUE(contains(testing::internal::GetCapturedStderr(),
-                         "cinnabar: alarm: service 'store' threw (two??[lines)"));
+                         "cinnabar: alarm: service 'store' threw (two\\x0a\\x1b[lines)"));
 }
 
 // An idle participant and a long transaction would each hold the log back.

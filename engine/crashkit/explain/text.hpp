@@ -7,23 +7,10 @@
 #include <string_view>
 #include <utility>
 
+#include "base/escape.hpp"
 #include "base/json.hpp"
 
 namespace cinnabar::crash {
-
-// Writes each byte as \xNN that is not printable ASCII, or that is in `besides`.
-inline std::string printable(std::string_view text, std::string_view besides = "") {
-    constexpr std::string_view kDigits = "0123456789abcdef";
-    std::string line;
-    for (const char letter : text) {
-        const auto code = static_cast<unsigned char>(letter);
-        if (code >= ' ' && code < 0x7F && besides.find(letter) == besides.npos)
-            line += letter;
-        else
-            line += {'\\', 'x', kDigits[code >> 4], kDigits[code & 15]};
-    }
-    return line;
-}
 
 // `replace` gets each UTF-8 character, and each byte that is part of none.
 std::string replace_characters(std::string_view text, const auto& replace) {

@@ -154,7 +154,7 @@ std::string details_of(const crash::Violation& violation) {
 std::string text_of(const crash::Violation& violation) {
     // A recovery's own lines must not pass for lines of the report, and need not be UTF-8.
     const std::string what = crash::replace_characters(violation.what, [](const std::string& one) {
-        return one == "\n" ? "\n  | " : utf8_length(one) == 0 ? crash::printable(one) : one;
+        return one == "\n" ? "\n  | " : utf8_length(one) == 0 ? printable(one) : one;
     });
     return "violation (" + std::string(name_of(violation.kind)) + "): " + what + "\n" +
            details_of(violation);

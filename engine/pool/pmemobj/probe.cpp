@@ -7,6 +7,7 @@
 #include <tuple>
 
 #include "base/crc32c.hpp"
+#include "base/escape.hpp"
 #include "format/codec.hpp"
 #include "medium/domain.hpp"
 #include "os/dax.hpp"
@@ -254,8 +255,7 @@ Result<void> Prober::check_layout(const PmemobjDescriptor& descriptor) {
     std::string layout(descriptor.layout.data(),
                        ::strnlen(descriptor.layout.data(), descriptor.layout.size()));
     if (layout == kLayoutName) return {};
-    for (char& c : layout)
-        if (c < ' ' || c > '~') c = '?';
+    layout = printable(layout);
     return refuse_head(
         {kDescriptorOffset + offsetof(PmemobjDescriptor, layout), sizeof(descriptor.layout)},
         "has the layout '" + layout + "'", Errc::wrong_layout,

@@ -253,7 +253,7 @@ void TransactionalFiles::Transactions::open_folder() {
     area_ = folder_->open(name, O_RDONLY | O_DIRECTORY);
     lock_ = services::FileLock::try_take(area_->open("", O_RDONLY));
     if (!lock_)
-        services::throw_error(Errc::locked, services::in_quotes(path_.native()) +
+        services::throw_error(Errc::locked, in_quotes(path_.native()) +
                                                 " is used by another participant: close that one");
     folder_->sync();
 }
@@ -308,7 +308,7 @@ void TransactionalFiles::Transactions::recover(Replay& replay) {
         else
             services::throw_error(
                 Errc::undecided,
-                services::in_quotes(area_->path() + '/' + name) +
+                in_quotes(area_->path() + '/' + name) +
                     " is a prepared transaction of another pool or participant, and may have "
                     "committed: open that one, or delete this directory to abort it");
     }

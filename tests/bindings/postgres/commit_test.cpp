@@ -87,7 +87,7 @@ TEST_F(Postgres, TextStaysText) {
     const Error duplicate = error_of(
         program.database().execute(transaction.tid(), "INSERT INTO items VALUES ($1)", {text}));
     EXPECT_EQ(postgres::sqlstate_of(duplicate), "23505");
-    EXPECT_TRUE(contains(duplicate.message, "\\ \" [2J é $1"));
+    EXPECT_TRUE(contains(duplicate.message, R"(\ " \x1b[2J\x9b é $1)"));
 }
 
 TEST_F(Postgres, AStatementCannotEndTheBranch) {

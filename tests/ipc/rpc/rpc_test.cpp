@@ -83,7 +83,7 @@ TEST_P(Rpc, AFailedCallNamesItsCauseAndLeavesNoHalf) {
             bool commits;
         };
         for (const Case& one : {Case{"refuse", 0, Errc::disk_full, "its own words", true},
-                                {"un\x1bknown", 0, Errc::not_found, "'un?known'", true},
+                                {"un\x1bknown", 0, Errc::not_found, "'un\\x1bknown'", true},
                                 {"", 0, Errc::invalid_argument, "1 to 255", true},
                                 {"echo", 2001, Errc::record_too_large, "is 2000", true},
                                 {"echo", 1001, Errc::record_too_large, "is 1000", false},

@@ -129,7 +129,7 @@ void FolderCopy::finish_entry(const std::string& path, const struct statx& origi
         }
     } else {
         if (::lchown(to.c_str(), original.stx_uid, original.stx_gid) != 0)
-            origin.flaw = "cannot keep the owner of " + services::in_quotes(from.native());
+            origin.flaw = "cannot keep the owner of " + in_quotes(from.native());
         if (const auto set = services::caught(
                 [&] { services::set_attributes_at(to, services::attributes_at(from)); });
             !set)

@@ -13,8 +13,8 @@
 #include <list>
 #include <thread>
 
+#include "base/escape.hpp"
 #include "option_checks.hpp"
-#include "user_text.hpp"
 
 namespace cinnabar::tool {
 

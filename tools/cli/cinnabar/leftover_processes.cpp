@@ -71,7 +71,7 @@ void LeftoverProcesses::wait() const {
     while (!Interruption::has_come()) {
         std::string names;
         for (const auto& [pid, name] : running())
-            names += " " + std::to_string(pid) + " " + services::in_quotes(name);
+            names += " " + std::to_string(pid) + " " + in_quotes(name);
         if (names.empty()) return;
         if (std::chrono::steady_clock::now() > deadline)
             services::throw_error(Errc::aborted,

@@ -8,8 +8,7 @@
 #include <cstdio>
 #include <cstring>
 
-#include "user_text.hpp"
-
+#include "base/escape.hpp"
 #include "pool/pmemobj/probe.hpp"
 
 namespace cinnabar::tool {

@@ -283,7 +283,7 @@ int PrivateView::run_in_first_view(const std::vector<std::string>& command,
     if (!survey.unmapped.empty()) {
         first = Kind::copy;
         why_unmounted_ = "a private mount by this user would hide the owner or group of " +
-                         services::in_quotes(survey.unmapped);
+                         in_quotes(survey.unmapped);
     }
     if (first == Kind::overlay && make_overlay())
         if (const auto status = attempt(Kind::overlay)) return *status;

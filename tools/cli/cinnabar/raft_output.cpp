@@ -2,6 +2,7 @@
 
 #include <functional>
 
+#include "base/escape.hpp"
 #include "raft/items.hpp"
 
 namespace cinnabar::tool {
@@ -15,16 +16,7 @@ constexpr size_t kDataBytesShown = 256;
 
 // Any bytes become printable ASCII, from which they can be restored.
 std::string escaped_bytes(std::string_view bytes) {
-    constexpr std::string_view kDigits = "0123456789abcdef";
-    std::string text;
-    for (const char one : bytes) {
-        const auto byte = static_cast<uint8_t>(one);
-        if (byte >= ' ' && byte <= '~' && one != '\\' && one != '\'')
-            text += one;
-        else
-            text += {'\\', 'x', kDigits[byte / 16], kDigits[byte % 16]};
-    }
-    return text;
+    return printable(bytes, "\\'");
 }
 
 std::string data_text(std::string_view data) {

@@ -1,9 +1,9 @@
 #include "results.hpp"
 
+#include "base/escape.hpp"
 #include "harness/results_file.hpp"
 #include "harness/run.hpp"
 #include "output.hpp"
-#include "user_text.hpp"
 
 namespace cinnabar::tool {
 

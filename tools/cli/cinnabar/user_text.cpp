@@ -13,24 +13,4 @@ std::string trimmed(std::string_view text) {
     return std::string(text);
 }
 
-std::string inert(std::string_view text, LineBreaks breaks) {
-    constexpr std::string_view kDigits = "0123456789abcdef";
-    const auto byte_at = [&](size_t at) -> unsigned {
-        return at < text.size() ? static_cast<unsigned char>(text[at]) : 0;
-    };
-    std::string safe;
-    for (size_t at = 0; at < text.size(); ++at) {
-        // U+0080 to U+009F are control characters too.
-        const bool is_c1 = byte_at(at) == 0xC2 && byte_at(at + 1) >= 0x80 && byte_at(at + 1) < 0xA0;
-        if (is_c1) ++at;
-        const unsigned byte = byte_at(at);
-        const bool is_kept = byte == '\t' || (byte == '\n' && breaks == LineBreaks::kept);
-        if (is_c1 || byte == 0x7F || (byte < ' ' && !is_kept))
-            safe += {'\\', 'x', kDigits[byte >> 4], kDigits[byte & 15]};
-        else
-            safe += text[at];
-    }
-    return safe;
-}
-
 }  // namespace cinnabar::tool

@@ -11,10 +11,10 @@
 #include <cstring>
 #include <memory>
 
+#include "base/escape.hpp"
 #include "interruption.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
-#include "user_text.hpp"
 #include "view_changes.hpp"
 #include "view_limits.hpp"
 

@@ -49,7 +49,7 @@ std::string some_of(const std::vector<std::string>& paths) {
     constexpr size_t kShownMax = 10;
     std::string text;
     for (size_t index = 0; index < std::min(paths.size(), kShownMax); ++index)
-        text += (index == 0 ? "" : ", ") + services::in_quotes(paths[index]);
+        text += (index == 0 ? "" : ", ") + in_quotes(paths[index]);
     if (paths.size() > kShownMax)
         text += " and " + std::to_string(paths.size() - kShownMax) + " more";
     return text;
@@ -108,8 +108,7 @@ void ViewLimits::check_attributes(const std::string& path) const {
         services::caught([&] { return services::attributes_at(view_.folder() / path); });
     for (const auto& [name, value] : attributes.value_or(services::Attributes()))
         if (name.starts_with(view_.overlay_prefix()))
-            refuse_entry(path.empty() ? "." : path, "has the attribute " +
-                                                        services::in_quotes(name) +
+            refuse_entry(path.empty() ? "." : path, "has the attribute " + in_quotes(name) +
                                                         ", which an overlay hides: use --copy");
 }
 

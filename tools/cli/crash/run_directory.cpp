@@ -69,7 +69,7 @@ class CommandSubject final : public directory::Subject {
 
     directory::OutputLine meaning_of(std::string_view line) const override {
         constexpr size_t bytes_max = 400;
-        const std::string text = crash::printable(line.substr(0, bytes_max));
+        const std::string text = printable(line.substr(0, bytes_max));
         return {sim::Trace::Kind::print, text, "'" + text + "' is printed, and so acknowledged"};
     }
 

@@ -8,6 +8,7 @@
 #include <filesystem>
 #include <memory>
 
+#include "base/escape.hpp"
 #include "crash_verbs.hpp"
 #include "crashkit/crash/file_before.hpp"
 #include "folder.hpp"
@@ -21,7 +22,6 @@
 #include "run_directory.hpp"
 #include "run_mapped.hpp"
 #include "run_workload.hpp"
-#include "user_text.hpp"
 
 namespace cinnabar::tool {
 

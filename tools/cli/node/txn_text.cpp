@@ -7,8 +7,8 @@
 #include <set>
 #include <vector>
 
+#include "base/escape.hpp"
 #include "cinnabar/tid.hpp"
-#include "user_text.hpp"
 
 namespace cinnabar::tool {
 
@@ -16,10 +16,7 @@ namespace {
 
 // Clients choose names of breadcrumbs, and are not to write on an operator's terminal.
 std::string word(const Json& object, const char* key) {
-    std::string text = object.at(key).is_null() ? "-" : object.at(key).get<std::string>();
-    std::ranges::replace_if(
-        text, [](unsigned char c) { return c < ' ' || c == 0x7F; }, '?');
-    return text;
+    return object.at(key).is_null() ? "-" : inert(object.at(key).get<std::string>());
 }
 
 std::string age_of(const Json& object) {

@@ -7,12 +7,12 @@
 #include <csignal>
 #include <memory>
 
+#include "base/escape.hpp"
 #include "cinnabar/metrics.hpp"
 #include "config.hpp"
 #include "node_verbs.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
-#include "user_text.hpp"
 
 namespace cinnabar::tool {
 
