@@ -65,12 +65,12 @@ class Part final : public Service {
           vote_(vote) {}
 
     void work(const Tid& tid) {
-        auto work = or_throw(enter(tid));
-        if (vote_ == Vote::recoverable) or_throw(work.append(kRecord));
+        auto work = value_of(enter(tid));
+        if (vote_ == Vote::recoverable) value_of(work.append(kRecord));
     }
     void release() {
         const uint64_t committed = committed_.sum();
-        or_throw(checkpoint(std::as_bytes(std::span(&committed, 1)), {}));
+        value_of(checkpoint(std::as_bytes(std::span(&committed, 1)), {}));
     }
     uint64_t committed() const { return committed_.sum(); }
 
@@ -106,11 +106,11 @@ class Stand {
         const uint64_t segment_bytes =
             medium.on_disk ? CreateOptions{}.segment_bytes : kSegmentBytes;
         for (const std::string& path : {path_, scratch / "log"})
-            or_throw(Log::create(path, {kPoolBytes, segment_bytes}));
+            value_of(Log::create(path, {kPoolBytes, segment_bytes}));
         open_node();
-        log_.emplace(or_throw(Log::open(scratch / "log", options_)));
-        stream_.emplace(or_throw(log_->add_stream("appends", Writers::many)));
-        service_ = or_throw(log_->add_service("appends", "bench"));
+        log_.emplace(value_of(Log::open(scratch / "log", options_)));
+        stream_.emplace(value_of(log_->add_stream("appends", Writers::many)));
+        service_ = value_of(log_->add_service("appends", "bench"));
         if (!medium.on_disk) warm_up();
     }
 
@@ -129,16 +129,16 @@ class Stand {
     void transact(std::span<Part* const> parts) {
         Transaction transaction = node_->begin();
         for (Part* part : parts) part->work(transaction.tid());
-        or_throw(transaction.commit());
+        value_of(transaction.commit());
         forces_.add(transaction.end().cost.forces());
     }
-    void append() { or_throw(stream_->append(kRecord)); }
+    void append() { value_of(stream_->append(kRecord)); }
 
     void make_room() {
         if (node_->log()->segments_free() < node_->log()->segments_total() / 2)
             for (Part* part : parts(kServicesMax)) part->release();
         if (log_->segments_free() < log_->segments_total() / 2)
-            or_throw(log_->release(service_, stream_->durable()));
+            value_of(log_->release(service_, stream_->durable()));
     }
 
     // Opens the node again, and returns whether it knows every transaction that has committed.
@@ -165,7 +165,7 @@ class Stand {
                     parts_[name]
                         .emplace_back(std::make_unique<Part>(name + std::to_string(i), vote))
                         .get());
-        node_ = or_throw(Node::open(path_, options));
+        node_ = value_of(Node::open(path_, options));
     }
 
     // Uses all of both logs once, since the first store to a page costs more than a transaction.

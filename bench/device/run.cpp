@@ -111,11 +111,11 @@ class ReleasingLog {
     }
 
     ReleasingLog(const std::string& path, uint64_t record_bytes)
-        : log_(or_throw(Log::create(path, {pool_bytes(record_bytes)}).and_then([&] {
+        : log_(value_of(Log::create(path, {pool_bytes(record_bytes)}).and_then([&] {
               return Log::open(path);
           }))),
-          stream_(or_throw(log_.add_stream("bench", Writers::many))),
-          service_(or_throw(log_.add_service("bench", "bench"))) {}
+          stream_(value_of(log_.add_stream("bench", Writers::many))),
+          service_(value_of(log_.add_service("bench", "bench"))) {}
 
     const MediumInfo& medium() const { return log_.medium(); }
 
@@ -124,9 +124,9 @@ class ReleasingLog {
         constexpr uint64_t kRetainedBytes = uint64_t{4} << 20;
         if (stream_.durable().value < stream_.low_water().value + kRetainedBytes) return;
         const std::lock_guard lock(releasing_);
-        or_throw(log_.release(service_, stream_.durable()));
+        value_of(log_.release(service_, stream_.durable()));
     }
-    void force(Bytes record) { or_throw(stream_.append(record)); }
+    void force(Bytes record) { value_of(stream_.append(record)); }
 
     // Returns the records a second.
     double keep_in_flight(Bytes record, uint64_t length_ns) {
@@ -136,14 +136,14 @@ class ReleasingLog {
         for (; count < kConcurrency || now_us() - began < static_cast<double>(length_ns) / 1e3;
              ++count) {
             if (in_flight.size() == kConcurrency) {
-                or_throw(stream_.wait_durable(in_flight.front()));
+                value_of(stream_.wait_durable(in_flight.front()));
                 in_flight.pop_front();
             }
             make_room();
-            in_flight.push_back(or_throw(stream_.append(record, {.durability = Durability::lazy})));
-            or_throw(stream_.request_force(in_flight.back()));
+            in_flight.push_back(value_of(stream_.append(record, {.durability = Durability::lazy})));
+            value_of(stream_.request_force(in_flight.back()));
         }
-        or_throw(stream_.wait_durable(in_flight.back()));
+        value_of(stream_.wait_durable(in_flight.back()));
         return count * 1e6 / (now_us() - began);
     }
 
@@ -156,7 +156,7 @@ class ReleasingLog {
 
 // The area is the size of the plain file. A third of the free space stays free.
 MediumPlace place_in(const DeviceBenchOptions& options) {
-    const Room room = or_throw(room_at(options.folder));
+    const Room room = value_of(room_at(options.folder));
     const uint64_t pool_bytes = ReleasingLog::pool_bytes(options.record_bytes);
     if (room.usable_bytes < pool_bytes + kFileBytesMin)
         throw_error(Errc::disk_full,
@@ -171,7 +171,7 @@ MediumPlace place_in(const DeviceBenchOptions& options) {
 Json measure_rows(Run& run, const DeviceBenchOptions& options, ReleasingLog& log,
                   SyncedFile& file) {
     std::vector<std::byte> record(options.record_bytes);
-    or_throw(os::fill_randomly(record));  // A file system may compress.
+    value_of(os::fill_randomly(record));  // A file system may compress.
     file.make_room(record);
     const auto rounds = static_cast<uint32_t>(std::max(2 * options.seconds, 5.0));
     const auto tenth_ns = static_cast<uint64_t>(options.seconds * 1e8 / rounds);

@@ -37,8 +37,8 @@ class Window {
             eventfd_t count = 0;
             if (::eventfd_read(event_.get(), &count) == 0) in_flight -= completed_.exchange(0);
         }
-        or_throw(all);
-        if (has_failed_) bench::throw_error(Errc::io, "an operation in flight has failed");
+        value_of(all);
+        if (has_failed_) throw_error(Errc::io, "an operation in flight has failed");
         return static_cast<double>(started) * 1e9 /
                static_cast<double>(bench::Clock::monotonic_ns() - begin_ns);
     }
@@ -51,31 +51,31 @@ class Window {
 
 // A default pool whose segments were all written once, as after some time of use.
 const std::string& create_used_pool(const std::string& path) {
-    or_throw(Log::create(path));
-    Log log = or_throw(Log::open(path));
+    value_of(Log::create(path));
+    Log log = value_of(Log::open(path));
     {
-        Stream stream = or_throw(log.add_stream("filler", Writers::one));
+        Stream stream = value_of(log.add_stream("filler", Writers::one));
         const std::vector<std::byte> record(size_t{8} << 10);
         while (stream.append(record, {.durability = Durability::lazy})) continue;
-        or_throw(stream.force(Lsn{stream.appended().value - 1}));
+        value_of(stream.force(Lsn{stream.appended().value - 1}));
     }
-    or_throw(log.remove_stream("filler"));
+    value_of(log.remove_stream("filler"));
     return path;
 }
 
 class Appender {
   public:
     Appender(const std::string& path, const Load& load)
-        : log_(or_throw(Log::open(create_used_pool(path)))),
-          stream_(or_throw(log_.add_stream("bench", Writers::many))),
-          service_(or_throw(log_.add_service("bench", "bench"))),
+        : log_(value_of(Log::open(create_used_pool(path)))),
+          stream_(value_of(log_.add_stream("bench", Writers::many))),
+          service_(value_of(log_.add_service("bench", "bench"))),
           load_(load) {}
 
     double slice() {
         const double rate = load_.in_flight != 0
                                 ? window_.run(load_, [this] { return start(); })
-                                : load_.measure([this] { or_throw(stream_.append(record_)); });
-        or_throw(log_.release(service_, stream_.durable()));
+                                : load_.measure([this] { value_of(stream_.append(record_)); });
+        value_of(log_.release(service_, stream_.durable()));
         return rate;
     }
 
@@ -133,11 +133,11 @@ class Committer {
   public:
     Committer(const std::string& path, const Load& load)
         : load_(load),
-          node_(or_throw(Node::open(create_used_pool(path), {.services = {&participant_}}))) {}
+          node_(value_of(Node::open(create_used_pool(path), {.services = {&participant_}}))) {}
 
     double slice() {
         if (load_.in_flight != 0) return window_.run(load_, [this] { return transact(); });
-        return load_.measure([this] { or_throw(transact()); });
+        return load_.measure([this] { value_of(transact()); });
     }
 
   private:

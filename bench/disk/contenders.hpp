@@ -12,7 +12,6 @@
 namespace cinnabar::disk_bench {
 
 using bench::Case;
-using bench::or_throw;
 
 inline constexpr uint64_t kSliceNs = 100'000'000;
 

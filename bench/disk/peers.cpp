@@ -13,11 +13,11 @@ namespace cinnabar::disk_bench {
 namespace {
 
 void check(const rocksdb::Status& status) {
-    if (!status.ok()) bench::throw_error(Errc::io, "RocksDB: " + status.ToString());
+    if (!status.ok()) throw_error(Errc::io, "RocksDB: " + status.ToString());
 }
 
 void check_berkeley(int code) {
-    if (code != 0) bench::throw_error(Errc::io, std::string("Berkeley DB: ") + ::db_strerror(code));
+    if (code != 0) throw_error(Errc::io, std::string("Berkeley DB: ") + ::db_strerror(code));
 }
 
 // RocksDB reuses a WAL file only after a flush, and only as far as it was written.

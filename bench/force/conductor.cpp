@@ -121,10 +121,10 @@ class Conductor {
     Conductor(Run& run, const ForceBenchOptions& options, Progress& progress)
         : run_(run),
           options_(options),
-          plan_(or_throw(make_plan(options, cores_allowed()))),
+          plan_(value_of(make_plan(options, cores_allowed()))),
           progress_(progress),
           environment_(run.environment()) {
-        if (!options.trace.empty()) trace_sizes_ = or_throw(read_trace(options.trace));
+        if (!options.trace.empty()) trace_sizes_ = value_of(read_trace(options.trace));
         environment_.pinned = true;
         environment_.modelled = options.modelled;
     }
@@ -179,10 +179,10 @@ class Conductor {
         const auto [engines, wish] = wish_of(false);
         if (is_dax_device(options_.directory))
             device_ =
-                or_throw(ScratchDevice::claim(options_.directory, wish, options_.overwrite_device));
+                value_of(ScratchDevice::claim(options_.directory, wish, options_.overwrite_device));
         else
             scratch_.emplace(
-                or_throw(choose_place(usual_directories(options_.directory), engines, wish)));
+                value_of(choose_place(usual_directories(options_.directory), engines, wish)));
         environment_.medium = device_ ? device_->place() : scratch_->place();
     }
 
@@ -196,7 +196,7 @@ class Conductor {
             disks.insert(disks.begin(), scratch_->place().directory);
         const auto place = choose_place(disks, engines, wish);
         if (place || !options_.disk_directory.empty())
-            environment_.disk = disk_.emplace(or_throw(place)).place();
+            environment_.disk = disk_.emplace(value_of(place)).place();
         else
             no_disk_ = disks.empty() ? "no disk here, only memory" : place.error().message;
     }
@@ -310,7 +310,7 @@ std::optional<double> quotient(uint64_t amount, uint64_t count, bool is_known) {
 
 Result<ForceBenchReport> run_force_bench(const ForceBenchOptions& options, Progress& progress) {
     return run_benchmark(progress, [&](Run& run) {
-        or_throw(check_crc32c_path());
+        value_of(check_crc32c_path());
         ForceBenchReport report = Conductor(run, options, progress).measure();
         throw_if_stopped();
         return report;

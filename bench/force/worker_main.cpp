@@ -68,7 +68,7 @@ class Crew {
             for (unsigned t = 0; t < threads; ++t) members_.emplace_back([this, t] { live(t); });
         });
         if (!started) give({}, true);
-        or_throw(started);
+        value_of(started);
     }
     ~Crew() { give({}, true); }
 
@@ -154,7 +154,7 @@ class Worker {
             case Verb::open: open(order); break;
             case Verb::configure: configure(order); break;
             case Verb::slice: slice(order, reply); break;
-            case Verb::verify: or_throw(engine_->verify()); break;
+            case Verb::verify: value_of(engine_->verify()); break;
         }
         reply.taken = taken_;
     }
@@ -166,19 +166,19 @@ class Worker {
         if (order.emulate != Emulate::no) ::setenv("PMEM_IS_PMEM_FORCE", "1", 1);
         engine_ = make_engine(info_.name);
         if (!engine_) throw_error(Errc::not_found, "no such engine in this build");
-        taken_ = or_throw(engine_->open({path_, order.area_bytes, order.emulate, order.modelled}));
+        taken_ = value_of(engine_->open({path_, order.area_bytes, order.emulate, order.modelled}));
     }
 
     void configure(const Order& order) {
         const auto* sizes = order.sizes.data();
         records_ = Records({sizes, sizes + order.size_count}, order.cell.threads);
-        or_throw(engine_->configure(order.cell, records_));
+        value_of(engine_->configure(order.cell, records_));
         engine_->describe_cell(taken_);
         crew_.emplace(*engine_, order.cell.threads, info_.on_disk, clock_);
     }
 
     void slice(const Order& order, Reply& reply) {
-        or_throw(engine_->prepare());
+        value_of(engine_->prepare());
         const Work before = engine_->work();
         const uint64_t written_before = kernel_written_bytes();
         SliceResult result;

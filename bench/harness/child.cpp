@@ -52,7 +52,7 @@ void Channel::read(std::span<std::byte> to, std::chrono::seconds patience) const
 
 Child::Child(const std::function<void(const Channel&)>& body) : Channel(-1) {
     const os::Descriptor of_child = connect();
-    process_ = or_throw(os::ChildProcess::fork([&, parent = ::getpid()] {
+    process_ = value_of(os::ChildProcess::fork([&, parent = ::getpid()] {
         socket_ = os::Descriptor(-1);
         ::_exit(run_as_child([&] {
             if (::getppid() == parent) body(Channel(of_child.get()));
@@ -63,7 +63,7 @@ Child::Child(const std::function<void(const Channel&)>& body) : Channel(-1) {
 Child::Child(std::vector<std::string> words, std::vector<std::string> variables) : Channel(-1) {
     const os::Descriptor of_child = connect();
     words.insert(words.begin(), "cinnabar");
-    process_ = or_throw(os::ChildProcess::start({.arguments = std::move(words),
+    process_ = value_of(os::ChildProcess::start({.arguments = std::move(words),
                                                  .variables = std::move(variables),
                                                  .descriptors = {{of_child.get(), STDIN_FILENO}}}));
 }

@@ -3,34 +3,16 @@
 
 #include <string>
 #include <system_error>
-#include <type_traits>
-#include <utility>
 
+#include "base/throwing.hpp"
 #include "os/error.hpp"
 
 namespace cinnabar::bench {
 
-[[noreturn]] inline void throw_error(Errc code, std::string message) {
-    throw Error{code, std::move(message), std::nullopt, std::nullopt};
-}
-
-template <class T>
-T or_throw(Result<T> result) {
-    if (!result) throw std::move(result.error());
-    if constexpr (!std::is_void_v<T>) return std::move(*result);
-}
-
-// Returns what `body` returns, or the error that it throws.
-template <class Body, class Value = std::invoke_result_t<Body>>
-Result<Value> catch_errors(const Body& body) try {
-    if constexpr (std::is_void_v<Value>) {
-        body();
-        return {};
-    } else {
-        return body();
-    }
-} catch (const Error& error) {
-    return fail(error);
+// As `caught`, and it names what the system has refused.
+template <class Body>
+auto catch_errors(const Body& body) -> decltype(caught(body)) try {
+    return caught(body);
 } catch (const std::system_error& error) {
     if (error.code() == std::errc::resource_unavailable_try_again)
         return fail(Errc::no_resource, "cannot start a thread; raise ulimit -u or ulimit -v");

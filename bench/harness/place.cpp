@@ -178,7 +178,7 @@ Scratch::Scratch(MediumPlace place)
 Scratch::Scratch(const std::vector<std::string>& directories, unsigned files,
                  uint64_t bytes_of_each)
     : Scratch(
-          or_throw(choose_place(directories, files, {bytes_of_each, bytes_of_each, true, 0, ""}))) {
+          value_of(choose_place(directories, files, {bytes_of_each, bytes_of_each, true, 0, ""}))) {
 }
 
 Scratch::~Scratch() {

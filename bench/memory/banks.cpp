@@ -97,26 +97,26 @@ MemoryBank::MemoryBank(std::string stem, MemoryOptions options, uint32_t account
         clerks_[branch].is_alone = false;
     }
     options_.regions = {{stem_ + ".region", bank_bytes(accounts)}};
-    or_throw(Log::create(stem_ + ".pool", {.pool_bytes = 32 << 20}));
+    value_of(Log::create(stem_ + ".pool", {.pool_bytes = 32 << 20}));
     reopen();
 }
 
 Result<void> MemoryBank::change(MemoryEdit& edit, std::optional<uint32_t> branch) {
     clerks_[branch.value_or(kBranches)].transfer(
         memory_->region().data(), accounts_, branch.value_or(0),
-        [&](const void* record, size_t bytes) { or_throw(edit.declare(record, bytes)); });
+        [&](const void* record, size_t bytes) { value_of(edit.declare(record, bytes)); });
     return edit.finish();
 }
 
 void MemoryBank::transfer(std::optional<uint32_t> branch) {
-    or_throw(memory_->commit_alone(*node_, [&](MemoryEdit& edit) { return change(edit, branch); }));
+    value_of(memory_->commit_alone(*node_, [&](MemoryEdit& edit) { return change(edit, branch); }));
 }
 
 void MemoryBank::transfer_as_participant() {
     Transaction transaction = node_->begin();
-    MemoryEdit edit = or_throw(memory_->edit(transaction.tid()));
-    or_throw(change(edit, {}));
-    or_throw(transaction.commit());
+    MemoryEdit edit = value_of(memory_->edit(transaction.tid()));
+    value_of(change(edit, {}));
+    value_of(transaction.commit());
 }
 
 double MemoryBank::reopen() {
@@ -124,7 +124,7 @@ double MemoryBank::reopen() {
     memory_.emplace("bank", options_);
     NodeOptions options{.services = {&*memory_}};
     options.log.emulate = options_.emulate;
-    return time_us([&] { node_ = or_throw(Node::open(stem_ + ".pool", options)); }) / 1e6;
+    return time_us([&] { node_ = value_of(Node::open(stem_ + ".pool", options)); }) / 1e6;
 }
 
 bool MemoryBank::is_balanced() const {

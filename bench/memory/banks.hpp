@@ -26,7 +26,7 @@ class MemoryBank {
     void transfer(std::optional<uint32_t> branch = {});
     // In a transaction that other participants could join.
     void transfer_as_participant();
-    void truncate() { or_throw(memory_->truncate()); }
+    void truncate() { value_of(memory_->truncate()); }
     // Closes and recovers the bank, and returns the seconds that opening took.
     double reopen();
     bool is_balanced() const;

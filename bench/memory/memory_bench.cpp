@@ -24,7 +24,7 @@ void write_and_sync(const std::string& path, int flags, std::string_view content
 void run_atomic(const std::string& folder) {
     const os::Descriptor nowhere = os::Descriptor::open("/dev/null", O_WRONLY);
     const auto child =
-        or_throw(os::ChildProcess::start({.arguments = {"cinnabar", "atomic", folder, "--", "sh",
+        value_of(os::ChildProcess::start({.arguments = {"cinnabar", "atomic", folder, "--", "sh",
                                                         "-c", "echo more >> \"$CINNABAR_VIEW/0\""},
                                           .descriptors = {{nowhere.get(), STDERR_FILENO}}}));
     if (child->wait() != 0) throw_error(Errc::io, "cannot run cinnabar atomic in '" + folder + "'");
@@ -158,14 +158,14 @@ class MemoryRun {
     void with_files(const std::string& top) {
         const std::string content(1000, 'x'), ours = top + "/ours", plain = top + "/plain";
         for (const std::string& folder : {ours, plain}) std::filesystem::create_directory(folder);
-        or_throw(Log::create(top + "/files.pool", {.pool_bytes = 16 << 20}));
+        value_of(Log::create(top + "/files.pool", {.pool_bytes = 16 << 20}));
         TransactionalFiles files("files", ours);
-        const auto node = or_throw(Node::open(top + "/files.pool", {.services = {&files}}));
+        const auto node = value_of(Node::open(top + "/files.pool", {.services = {&files}}));
         const auto in_transaction = [&] {
             Transaction transaction = node->begin();
             for (int i = 0; i < 100; ++i)
-                or_throw(files.write(transaction.tid(), std::to_string(i), content));
-            or_throw(transaction.commit());
+                value_of(files.write(transaction.tid(), std::to_string(i), content));
+            value_of(transaction.commit());
         };
         const auto one_by_one = [&] {
             for (int i = 0; i < 100; ++i) {

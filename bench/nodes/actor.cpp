@@ -5,7 +5,7 @@
 
 namespace cinnabar::bench {
 
-void or_throw(const grpc::Status& status) {
+void value_of(const grpc::Status& status) {
     if (!status.ok()) throw_error(Errc::failed, "a call has failed: " + status.error_message());
 }
 
@@ -55,14 +55,14 @@ Actor::Actor(const std::string& folder, NodeId id, std::vector<std::string> peer
         .peers_only = true,
         .etcd = etcd};
     if (id.value == 0) {
-        node_ = or_throw(GrpcNode::open_without_log({}, calls));
+        node_ = value_of(GrpcNode::open_without_log({}, calls));
     } else {
         const std::string pool = folder + "/" + text_of(id) + ".pool";
         if (!std::filesystem::exists(pool))
-            or_throw(Log::create(pool, {kActorPoolBytes, 256 << 10}));
+            value_of(Log::create(pool, {kActorPoolBytes, 256 << 10}));
         NodeOptions options{.id = id, .services = {records_.get(), reads_.get()}};
         if (is_memory(file_system_of(folder))) options.log.emulate = Emulate::cache_line;
-        node_ = or_throw(GrpcNode::open(pool, options, calls));
+        node_ = value_of(GrpcNode::open(pool, options, calls));
     }
     for (const std::string& peer : peers_)
         if (!link_.is_direct()) stubs_.push_back(stage::Stage::NewStub(node_->channel(peer)));
@@ -71,11 +71,11 @@ Actor::~Actor() = default;
 
 void Actor::add_handlers() {
     RpcNode& rpc = node_->rpc();
-    or_throw(rpc.handle("empty", [](const RpcRequest&) { return std::string(); }));
-    or_throw(rpc.handle("write_and_vote", [this](const RpcRequest& request) {
+    value_of(rpc.handle("empty", [](const RpcRequest&) { return std::string(); }));
+    value_of(rpc.handle("write_and_vote", [this](const RpcRequest& request) {
         return records_->write(request.tid).map([](Lsn) { return std::string(); });
     }));
-    or_throw(
+    value_of(
         rpc.handle("count", [this](const RpcRequest&) { return count().SerializeAsString(); }));
 }
 
@@ -83,16 +83,16 @@ std::string Actor::serve() {
     if (link_.is_direct()) {
         add_handlers();
         const std::string host = link_.name + "://127.0.0.1:";
-        return host + std::to_string(or_throw(node_->rpc().serve(host + "0")));
+        return host + std::to_string(value_of(node_->rpc().serve(host + "0")));
     }
     grpc::ServerBuilder builder;
     builder.RegisterService(this);
-    return "127.0.0.1:" + std::to_string(or_throw(node_->serve(builder, "127.0.0.1:0")));
+    return "127.0.0.1:" + std::to_string(value_of(node_->serve(builder, "127.0.0.1:0")));
 }
 
 void Actor::wait_for_peers() const {
     for (const std::string& peer : peers_)
-        or_throw(node_->wait_for(peer, std::chrono::seconds(20)));
+        value_of(node_->wait_for(peer, std::chrono::seconds(20)));
 }
 
 grpc::Status Actor::call(size_t peer, Method method, uint32_t below) {
@@ -116,7 +116,7 @@ grpc::Status Actor::write(const Context& context, Method method, uint32_t below)
 }
 
 void Actor::write_here(const Tid& tid) {
-    or_throw(records_->write(tid));
+    value_of(records_->write(tid));
 }
 
 grpc::Status Actor::read(const Context& context) {
@@ -140,7 +140,7 @@ stage::Counted Actor::count() {
         counted.set_messages(counted.messages() + count);
     counted.set_forces(counters.forces);
     counted.set_cpu_us(now_us(CLOCK_PROCESS_CPUTIME_ID));
-    if (counted.open() == 0) or_throw(records_->release());
+    if (counted.open() == 0) value_of(records_->release());
     return counted;
 }
 
@@ -148,9 +148,9 @@ stage::Counted Actor::count_at(size_t peer) {
     grpc::ClientContext context;
     stage::Counted counted;
     if (link_.is_direct())
-        counted.ParseFromString(or_throw(node_->rpc().call(peers_.at(peer), "count", {})));
+        counted.ParseFromString(value_of(node_->rpc().call(peers_.at(peer), "count", {})));
     else
-        or_throw(stubs_.at(peer)->Count(&context, {}, &counted));
+        value_of(stubs_.at(peer)->Count(&context, {}, &counted));
     return counted;
 }
 
@@ -178,13 +178,13 @@ int actor_main(std::vector<std::string> words) {
                                   : role == "prepare" ? &Stub::WriteAndVote
                                                       : &Stub::Write;
             const Attachment attached(transaction.emplace(actor.node().begin()).tid());
-            for (size_t peer = 0; peer < peers.size(); ++peer) or_throw(actor.call(peer, method));
-            if (role == "commit") or_throw(transaction->commit());
+            for (size_t peer = 0; peer < peers.size(); ++peer) value_of(actor.call(peer, method));
+            if (role == "commit") value_of(transaction->commit());
         }
         const Channel benchmark;
         benchmark.send_text(role == "serve" ? actor.serve() : "done");
         if (role == "restart") {
-            or_throw(actor.node().drain(std::chrono::seconds(20)));
+            value_of(actor.node().drain(std::chrono::seconds(20)));
             benchmark.send_text("drained");
         }
         for (;;) ::pause();

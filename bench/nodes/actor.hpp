@@ -16,7 +16,7 @@ namespace cinnabar::bench {
 
 inline constexpr uint64_t kActorPoolBytes = uint64_t{16} << 20;
 
-void or_throw(const grpc::Status& status);
+void value_of(const grpc::Status& status);
 
 using Stub = stage::Stage::Stub;
 using Method = grpc::Status (Stub::*)(grpc::ClientContext*, const stage::Depth&, stage::Depth*);

@@ -24,7 +24,7 @@ void add_link_rows(Run& run, const Options& options, const Scratch& scratch,
                    const std::vector<std::string>& names, bool has_tls, Json& json) {
     constexpr uint32_t kDirectFactor = 6;  // It makes the slices about equally long.
     const std::string pem = has_tls ? scratch / "nodes.pem" : "";
-    if (has_tls) or_throw(write_certificate(pem, RigSetup().servers + 1));
+    if (has_tls) value_of(write_certificate(pem, RigSetup().servers + 1));
     std::map<std::string, Rig> rigs;
     for (const std::string& name : names)
         rigs.try_emplace(name, scratch / name, RigSetup{.link = {name, pem}});

@@ -53,7 +53,7 @@ Sample Rig::run(const Workload& workload, uint32_t clients, uint32_t operations)
     const auto operate = [&](size_t client) {
         const size_t index = client * operations + done[client]++;
         auto transaction = called.empty() ? call_servers(workload) : std::move(called[index]);
-        if (transaction) commits_us[index] = time_us([&] { or_throw(transaction->commit()); });
+        if (transaction) commits_us[index] = time_us([&] { value_of(transaction->commit()); });
     };
     const double per_s = measure_throughput(clients, UINT64_MAX, operate, commits_us.size());
     const stage::Counted after = settle(workload.servers);
@@ -73,7 +73,7 @@ std::optional<Transaction> Rig::call_servers(const Workload& workload) {
         if (workload.writes_at_coordinator) owner_->write_here(transaction->tid());
     }
     for (uint32_t server = 0; server < workload.servers; ++server)
-        or_throw(owner_->call(server, workload.method));
+        value_of(owner_->call(server, workload.method));
     return transaction;
 }
 

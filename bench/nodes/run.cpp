@@ -98,7 +98,7 @@ class NodesRun {
                 stage::Depth reply;
                 if (has_metadata)
                     context.AddMetadata("standing-call-bin", std::string(kTagBytes, 'x'));
-                or_throw((client.peer(0).*(has_metadata ? &Stub::Echo : &Stub::Empty))(&context, {},
+                value_of((client.peer(0).*(has_metadata ? &Stub::Echo : &Stub::Empty))(&context, {},
                                                                                        &reply));
             }
             return (now_us(CLOCK_PROCESS_CPUTIME_ID) - began) / slice_;
@@ -156,9 +156,9 @@ class NodesRun {
         Transaction transaction = owner.node().begin();
         const Attachment attached(transaction.tid());
         for (uint32_t server = 0; server < tree.width; ++server)
-            or_throw(owner.call(server, tree.votes_on_reply ? &Stub::WriteAndVote : &Stub::Write,
+            value_of(owner.call(server, tree.votes_on_reply ? &Stub::WriteAndVote : &Stub::Write,
                                 tree.depth - 1));
-        return time_us([&] { or_throw(transaction.commit()); });
+        return time_us([&] { value_of(transaction.commit()); });
     }
 
     // This thread polls a queue, which is gRPC's fastest way.
@@ -179,7 +179,7 @@ class NodesRun {
         bool ok = false;
         for (uint32_t i = 0; i < servers; ++i) queue_.Next(&tag, &ok);
         const double took = now_us() - began;
-        for (const Call& call : calls) or_throw(call.status);
+        for (const Call& call : calls) value_of(call.status);
         return took;
     }
 

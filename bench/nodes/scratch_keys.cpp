@@ -28,7 +28,7 @@ ScratchKeys::ScratchKeys(const std::string& endpoint)
     client_ = std::move(*client);
     etcd::TxnRequest request;
     request.add_success()->mutable_range()->set_key(options_.prefix);
-    or_throw(client_->run(request));
+    value_of(client_->run(request));
 }
 
 ScratchKeys::~ScratchKeys() {
@@ -57,7 +57,7 @@ double ScratchKeys::compare_and_set(uint32_t keys) {
         put.set_key(key);
         put.set_value("committed");
     }
-    return time_us([&] { or_throw(client_->run(request)); });
+    return time_us([&] { value_of(client_->run(request)); });
 }
 
 }  // namespace cinnabar::bench

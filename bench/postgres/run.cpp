@@ -81,10 +81,10 @@ class PostgresRun {
                 .add_to(options);
             updates_.push_back(table.update());
         }
-        or_throw(Log::create(pool, {.pool_bytes = kPostgresPoolBytes}));
-        node_ = or_throw(Node::open(pool, options));
+        value_of(Log::create(pool, {.pool_bytes = kPostgresPoolBytes}));
+        node_ = value_of(Node::open(pool, options));
         for (postgres::Participant& participant : participants_)
-            databases_.push_back(or_throw(postgres::Database::open(*node_, participant)));
+            databases_.push_back(value_of(postgres::Database::open(*node_, participant)));
     }
 
     void connect(uint32_t clients) {
@@ -145,8 +145,8 @@ class PostgresRun {
     void transact_through_node(std::vector<PostgresClient>& /*servers*/, const std::string& row) {
         Transaction transaction = node_->begin();
         for (size_t i = 0; i < databases_.size(); ++i)
-            or_throw(databases_[i].execute(transaction.tid(), updates_[i], {row}));
-        or_throw(transaction.commit());
+            value_of(databases_[i].execute(transaction.tid(), updates_[i], {row}));
+        value_of(transaction.commit());
     }
 
     const std::vector<BenchTable>& tables_;
@@ -208,7 +208,7 @@ Report measure_postgres(Run& run, const PostgresBenchOptions& options) {
                           (report ? dropped.error() : report.error()).message + "; table " +
                               table.name() +
                               " is left: roll back its prepared transactions and drop it");
-    return or_throw(std::move(report));
+    return value_of(std::move(report));
 }
 
 }  // namespace cinnabar::bench

@@ -18,12 +18,12 @@ void append_to(RaftLog& raft, std::span<const uint64_t> groups, uint64_t entries
     static const std::string data(kEntryBytes, 'x');
     std::vector<RaftChange> batch;
     for (const uint64_t id : groups) {
-        const RaftGroup group = or_throw(raft.group(id));
+        const RaftGroup group = value_of(raft.group(id));
         batch.push_back(RaftChange::append(id, group.last_index + 1, 1, data));
         if (group.last_index + 2 - group.first_index >= entries_max)
             batch.push_back(RaftChange::compact_to(id, group.last_index));
     }
-    or_throw(raft.write(batch));
+    value_of(raft.write(batch));
     throw_if_stopped();
 }
 
@@ -36,7 +36,7 @@ std::vector<uint64_t> first_groups(uint64_t count) {
 // The log counts the syncs that prepare and release segments apart.
 Json wide_batches(const Scratch& scratch) {
     constexpr int kBatches = 1000;
-    RaftLog raft = or_throw(RaftLog::open(scratch / "wide"));
+    RaftLog raft = value_of(RaftLog::open(scratch / "wide"));
     for (int i = 0; i < kBatches; ++i) append_to(raft, first_groups(kGroupsInBatch), 16);
     const Counters counters = raft.counters();
     return {{"syncs_per_batch", static_cast<double>(counters.fences) / kBatches},
@@ -47,7 +47,7 @@ Json wide_batches(const Scratch& scratch) {
 // A tenth of the groups keeps 8 entries and is never written again. The pool cannot grow.
 Json idle_groups(const Scratch& scratch) {
     RaftLog raft =
-        or_throw(RaftLog::open(scratch / "idle", {.create = {.pool_bytes = kPoolBytes}}));
+        value_of(RaftLog::open(scratch / "idle", {.create = {.pool_bytes = kPoolBytes}}));
     std::vector<uint64_t> groups = first_groups(10'000);
     const std::span<uint64_t> idle = std::span(groups).first(1000);
     const std::span<uint64_t> busy = std::span(groups).subspan(idle.size());
@@ -75,15 +75,15 @@ Json opening(Run& run, const Scratch& scratch) {
     constexpr uint64_t kEntries = 1'000'000;
     const std::string path = scratch / "million";
     {
-        RaftLog raft = or_throw(RaftLog::open(path));
+        RaftLog raft = value_of(RaftLog::open(path));
         for (uint64_t i = 0; i < kEntries / kGroupsInBatch; ++i)
             append_to(raft, first_groups(kGroupsInBatch));
     }
     const auto open = [&] {
         const double began_us = now_us(), before = heap_bytes();
-        Log log = or_throw(Log::open(path));
+        Log log = value_of(Log::open(path));
         const double of_pool = heap_bytes() - before;
-        const RaftLog raft = or_throw(RaftLog::open(std::move(log)));
+        const RaftLog raft = value_of(RaftLog::open(std::move(log)));
         return Sample((now_us() - began_us) / 1e6,
                       {{"index", (heap_bytes() - before - of_pool) / kEntries}, {"pool", of_pool}});
     };

@@ -23,7 +23,7 @@ struct WriterOrder {
 Log open_log(const std::string& path, Emulate emulate) {
     OpenOptions options;
     options.emulate = emulate;
-    return or_throw(Log::open(path, options));
+    return value_of(Log::open(path, options));
 }
 
 uint64_t reopen_pool_bytes(const RecoveryBenchOptions& options) {
@@ -33,9 +33,9 @@ uint64_t reopen_pool_bytes(const RecoveryBenchOptions& options) {
 
 // Throws unless the log holds the first records, in their order.
 uint64_t count_records(Log& log) {
-    Reader reader = or_throw(or_throw(log.stream("log")).read());
+    Reader reader = value_of(value_of(log.stream("log")).read());
     uint64_t count = 0;
-    for (; const auto record = or_throw(reader.next()); ++count)
+    for (; const auto record = value_of(reader.next()); ++count)
         if (const RecoveryRecord wanted = recovery_record(count);
             !std::ranges::equal(record->payload, std::as_bytes(std::span(wanted))))
             throw_error(Errc::corrupt,
@@ -48,8 +48,8 @@ Json reopen_row(Run& run, const RecoveryBenchOptions& options, const std::string
     constexpr uint64_t kFrameBytes = format::padded_bytes(sizeof(RecoveryRecord));
     constexpr uint64_t kRecordsOfLaterRounds = 10'000;
     WriterOrder order{run.environment().emulate, durability, 0, options.log_bytes / kFrameBytes};
-    or_throw(Log::create(path, {reopen_pool_bytes(options), kMebibyte}));
-    or_throw(open_log(path, order.emulate).add_stream("log", Writers::one));
+    value_of(Log::create(path, {reopen_pool_bytes(options), kMebibyte}));
+    value_of(open_log(path, order.emulate).add_stream("log", Writers::one));
     Json row = {{"what", "reopen"},
                 {"durability", durability == Durability::forced ? "forced" : "lazy"},
                 {"record_bytes", sizeof(RecoveryRecord)},
@@ -95,11 +95,11 @@ int recovery_writer_main(int argc, char** argv) {
         const Channel benchmark;
         const auto order = benchmark.receive<WriterOrder>();
         Log log = open_log(argv[argc - 1], order.emulate);
-        Stream stream = or_throw(log.stream("log"));
+        Stream stream = value_of(log.stream("log"));
         for (uint64_t i = 0; i < order.count + kRecordsAfterwards; ++i) {
             if (i == order.count) benchmark.send(true);
             const RecoveryRecord record = recovery_record(order.first + i);
-            or_throw(
+            value_of(
                 stream.append(std::as_bytes(std::span(record)), {.durability = order.durability}));
         }
         for (;;) ::pause();

@@ -49,23 +49,23 @@ uint64_t read_and_sum(Bytes bytes) {
 // Returns the number of frames. Beside its records, a stream has a link and the clean close.
 uint64_t fill_for_scan(Run& run, const RecoveryBenchOptions& options, const Scratch& scratch) {
     const uint64_t segment_bytes = segment_bytes_for(options.scan_bytes);
-    or_throw(Log::create(scratch / "scan", {scan_pool_bytes(options.scan_bytes), segment_bytes}));
+    value_of(Log::create(scratch / "scan", {scan_pool_bytes(options.scan_bytes), segment_bytes}));
     OpenOptions opening;
     opening.emulate = scratch.emulate(options.emulate);
     opening.spare_segments = 0;  // Recovery would search these too.
-    Log log = or_throw(Log::open(scratch / "scan", opening));
+    Log log = value_of(Log::open(scratch / "scan", opening));
     run.environment().note_medium(scratch, log.medium());
     const uint64_t records = (format::frame_space(segment_bytes) - 2 * format::kLineBytes) /
                              format::padded_bytes(sizeof(RecoveryRecord));
     for (unsigned i = 0; i < stream_count(); ++i) {
-        Stream stream = or_throw(log.add_stream("scan-" + std::to_string(i), Writers::one));
+        Stream stream = value_of(log.add_stream("scan-" + std::to_string(i), Writers::one));
         for (uint64_t number = 0; number < records; ++number) {
             const RecoveryRecord record = recovery_record(number);
-            or_throw(
+            value_of(
                 stream.append(std::as_bytes(std::span(record)), {.durability = Durability::lazy}));
         }
     }
-    or_throw(log.close());
+    value_of(log.close());
     return stream_count() * (records + 2);
 }
 
@@ -123,7 +123,7 @@ uint64_t scan_pool_bytes(uint64_t scan_bytes) {
 Json measure_scans(Run& run, const RecoveryBenchOptions& options, const Scratch& scratch) {
     const uint64_t frames = fill_for_scan(run, options, scratch);
     auto pool =
-        or_throw(pool::Pool::open(scratch / "scan", {.emulate = run.environment().emulate}));
+        value_of(pool::Pool::open(scratch / "scan", {.emulate = run.environment().emulate}));
     Json rows;
     for (unsigned threads = 1; threads <= stream_count(); ++threads)
         rows.push_back(scan_row(run, options.round_count(), pool.space(), threads, frames));

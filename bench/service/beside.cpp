@@ -21,13 +21,13 @@ using SmallRecord = std::array<std::byte, 256>;
 // 0 when it is ready, and the median delay in microseconds at the end.
 void follow(const std::filesystem::path& path, OpenOptions options, const bench::Channel& parent) {
     options.read_only = true;
-    Log log = or_throw(Log::open(path, options));
-    const Stream stream = or_throw(log.stream("s"));
-    Reader reader = or_throw(stream.read(stream.durable()));
+    Log log = value_of(Log::open(path, options));
+    const Stream stream = value_of(log.stream("s"));
+    Reader reader = value_of(stream.read(stream.durable()));
     parent.send(0.0);
     std::vector<double> delays;
     for (;;) {
-        const Bytes payload = or_throw(reader.next(10s)).value().payload;
+        const Bytes payload = value_of(reader.next(10s)).value().payload;
         if (payload.size() < sizeof(SmallRecord)) break;
         Clock::time_point sent;
         std::memcpy(&sent, payload.data(), sizeof sent);
@@ -45,10 +45,10 @@ double force_for(std::chrono::duration<double> time, Log& log, Stream& stream, S
     const uint64_t limit = stream.durable().value + kRetainedBytes - kMiB;
     uint64_t count = 0;
     while (Clock::now() - start < time && stream.durable().value < limit) {
-        for (int i = 0; i < 64; ++i, ++count) or_throw(stream.append(record));
+        for (int i = 0; i < 64; ++i, ++count) value_of(stream.append(record));
         if (const uint64_t end = stream.durable().value;
             end > stream.low_water().value + kRetainedBytes + 4 * kMiB)
-            or_throw(log.release(service, Lsn{end - kRetainedBytes}));
+            value_of(log.release(service, Lsn{end - kRetainedBytes}));
     }
     return static_cast<double>(count) / 1e3 / seconds_since(start);
 }
@@ -64,9 +64,9 @@ double resident_mebibytes() {
 
 void tailing(const Place& place) {
     const auto path = place.create("tailed", {.pool_bytes = 128 * kMiB});
-    Log log = or_throw(Log::open(path, place.options));
-    Stream stream = or_throw(log.add_stream("s", Writers::one));
-    const ServiceId service = or_throw(log.add_service("s", "bench"));
+    Log log = value_of(Log::open(path, place.options));
+    Stream stream = value_of(log.add_stream("s", Writers::one));
+    const ServiceId service = value_of(log.add_service("s", "bench"));
     const auto alone = [&] { return force_for(400ms, log, stream, service); };
     alone();
     const auto with_reader = [&](const std::function<double()>& write, double& delay) {
@@ -74,7 +74,7 @@ void tailing(const Place& place) {
             [&](const bench::Channel& parent) { follow(path, place.options, parent); });
         reader.receive<double>();
         const double result = write();
-        or_throw(stream.append(std::array<std::byte, 1>{}));
+        value_of(stream.append(std::array<std::byte, 1>{}));
         delay = reader.receive<double>();
         return result;
     };
@@ -89,7 +89,7 @@ void tailing(const Place& place) {
                 SmallRecord record = {};
                 const auto now = Clock::now();
                 std::memcpy(record.data(), &now, sizeof now);
-                or_throw(stream.append(record));
+                value_of(stream.append(record));
             }
             return 0;
         },
@@ -102,11 +102,11 @@ void growing(const Place& place) {
     const std::vector<std::byte> record(is_disk ? 16 << 10 : 256);
     const uint64_t total = is_disk ? 64 * kMiB : 512 * kMiB;
     const auto rate_from = [&](const CreateOptions& sizes) {
-        Log log = or_throw(Log::open(place.create("filled", sizes), place.options));
-        Stream stream = or_throw(log.add_stream("s", Writers::one));
+        Log log = value_of(Log::open(place.create("filled", sizes), place.options));
+        Stream stream = value_of(log.add_stream("s", Writers::one));
         const auto start = Clock::now();
         uint64_t count = 0;
-        for (; stream.appended().value < total; ++count) or_throw(stream.append(record));
+        for (; stream.appended().value < total; ++count) value_of(stream.append(record));
         return static_cast<double>(count) / 1e3 / seconds_since(start);
     };
     compare(
@@ -119,10 +119,10 @@ void opening(const Place& place) {
     const std::vector<std::byte> record(4000);
     const auto filled = [&](const std::string& name, uint64_t bytes) {
         auto path = place.create(name, {.pool_bytes = bytes + bytes / 4});
-        Log log = or_throw(Log::open(path, place.options));
-        Stream stream = or_throw(log.add_stream("s", Writers::one));
+        Log log = value_of(Log::open(path, place.options));
+        Stream stream = value_of(log.add_stream("s", Writers::one));
         while (stream.appended().value < bytes)
-            or_throw(stream.append(record, {.durability = Durability::lazy}));
+            value_of(stream.append(record, {.durability = Durability::lazy}));
         return path;
     };
     const auto small = filled("small", 100 * kMiB);
@@ -130,7 +130,7 @@ void opening(const Place& place) {
     const auto cost = [&](const std::filesystem::path& path, bool is_memory) {
         return bench::Child([&](const bench::Channel& parent) {
                    const auto start = Clock::now();
-                   const Log log = or_throw(Log::open(path, place.options));
+                   const Log log = value_of(Log::open(path, place.options));
                    parent.send(is_memory ? resident_mebibytes() : seconds_since(start) * 1e3);
                })
             .receive<double>();
@@ -148,10 +148,10 @@ void opening(const Place& place) {
 void mirroring(const Place& place) {
     const auto forcing = [&](const std::string& name, bool has_mirror) {
         const auto path = place.create(name, {.pool_bytes = 128 * kMiB});
-        if (has_mirror) or_throw(set_mirror(path, place.folder / "mirror"));
-        const auto log = std::make_shared<Log>(or_throw(Log::open(path, place.options)));
-        Stream stream = or_throw(log->add_stream("s", Writers::one));
-        const ServiceId service = or_throw(log->add_service("s", "bench"));
+        if (has_mirror) value_of(set_mirror(path, place.folder / "mirror"));
+        const auto log = std::make_shared<Log>(value_of(Log::open(path, place.options)));
+        Stream stream = value_of(log->add_stream("s", Writers::one));
+        const ServiceId service = value_of(log->add_service("s", "bench"));
         auto nanoseconds = [=]() mutable { return 1e6 / force_for(400ms, *log, stream, service); };
         nanoseconds();
         return std::function<double()>(nanoseconds);

@@ -12,7 +12,6 @@
 
 namespace cinnabar::service_bench {
 
-using bench::or_throw;
 using Clock = std::chrono::steady_clock;
 inline constexpr uint64_t kMiB = uint64_t{1} << 20;
 

@@ -42,10 +42,10 @@ double bandwidth_of(const std::function<void()>& write) {
 class Recycled {
   public:
     explicit Recycled(const Place& place)
-        : log_(or_throw(
+        : log_(value_of(
               Log::open(place.create("records", {.pool_bytes = 2 * kLargeBytes}), place.options))),
-          stream_(or_throw(log_.add_stream("s", Writers::many))),
-          service_(or_throw(log_.add_service("s", "bench"))) {
+          stream_(value_of(log_.add_stream("s", Writers::many))),
+          service_(value_of(log_.add_service("s", "bench"))) {
         for (int i = 0; i < 2; ++i) small_records();
     }
 
@@ -53,7 +53,7 @@ class Recycled {
     Bytes bytes() const { return bytes_; }
 
     double timed(const std::function<void()>& write) {
-        or_throw(log_.release(service_, stream_.durable()));
+        value_of(log_.release(service_, stream_.durable()));
         return bandwidth_of(write);
     }
     // They are written in the faster way: forced on persistent memory, and with one sync on a disk.
@@ -61,9 +61,9 @@ class Recycled {
         return timed([this] {
             Lsn last;
             for (uint64_t at = 0; at < kLargeBytes; at += kPieceBytes)
-                last = or_throw(stream_.append(bytes().subspan(at, kPieceBytes),
+                last = value_of(stream_.append(bytes().subspan(at, kPieceBytes),
                                                {.durability = small_durability_}));
-            or_throw(stream_.force(last));
+            value_of(stream_.force(last));
         });
     }
 
@@ -81,12 +81,12 @@ class Keeper : public Service {
     Keeper() : Service("keeper", ServiceClass::two_phase, Keeps::records) {}
 
     void write_checkpoint(Bytes source, uint64_t bytes, HeapWatch* heap = nullptr) {
-        CheckpointWriter writer = or_throw(begin_checkpoint({}));
+        CheckpointWriter writer = value_of(begin_checkpoint({}));
         for (uint64_t at = 0; at < bytes; at += kPieceBytes) {
-            or_throw(writer.write(source.subspan(at % source.size(), kPieceBytes)));
+            value_of(writer.write(source.subspan(at % source.size(), kPieceBytes)));
             if (heap != nullptr) heap->look();
         }
-        or_throw(writer.finish());
+        value_of(writer.finish());
     }
 
     // Commits while `goes_on` holds, and returns the 99th percentile in microseconds.
@@ -96,8 +96,8 @@ class Keeper : public Service {
         do {
             const auto start = Clock::now();
             Transaction transaction = node.begin();
-            or_throw(or_throw(enter(transaction.tid())).append(record));
-            or_throw(transaction.commit());
+            value_of(value_of(enter(transaction.tid())).append(record));
+            value_of(transaction.commit());
             times.push_back(seconds_since(start) * 1e6);
         } while (goes_on());
         std::ranges::sort(times);
@@ -114,25 +114,25 @@ void large_records(const Place& place) {
     Recycled pool(place);
     const auto reference = [&] { return pool.small_records(); };
     const auto in_pieces = [&](HeapWatch* heap) {
-        RecordWriter writer = or_throw(pool.stream().begin_record());
+        RecordWriter writer = value_of(pool.stream().begin_record());
         for (uint64_t at = 0; at < kLargeBytes; at += kPieceBytes) {
-            or_throw(writer.write(pool.bytes().subspan(at, kPieceBytes)));
+            value_of(writer.write(pool.bytes().subspan(at, kPieceBytes)));
             if (heap != nullptr) heap->look();
         }
-        or_throw(writer.finish());
+        value_of(writer.finish());
     };
     compare(
         place, "64 MiB record, against 64 KiB records", "MiB/s",
-        [&] { return pool.timed([&] { or_throw(pool.stream().append(pool.bytes())); }); },
+        [&] { return pool.timed([&] { value_of(pool.stream().append(pool.bytes())); }); },
         reference);
     compare(
         place, "64 MiB record in pieces, against 64 KiB records", "MiB/s",
         [&] { return pool.timed([&] { in_pieces(nullptr); }); }, reference);
     HeapWatch heap;
     pool.timed([&] { in_pieces(&heap); });
-    Reader reader = or_throw(pool.stream().read());
-    for (Bytes piece = or_throw(reader.next_in_pieces()).value().payload; !piece.empty();
-         piece = or_throw(reader.next_piece()))
+    Reader reader = value_of(pool.stream().read());
+    for (Bytes piece = value_of(reader.next_in_pieces()).value().payload; !piece.empty();
+         piece = value_of(reader.next_piece()))
         heap.look();
     report(place, "heap to write and read it in pieces", "MiB", heap.mebibytes());
 }
@@ -141,7 +141,7 @@ void checkpoints(const Place& place) {
     constexpr uint64_t kStateBytes = 200 * kMiB;
     Recycled records(place);
     Keeper keeper;
-    const auto node = or_throw(Node::open(place.create("node", {.pool_bytes = 3 * kStateBytes}),
+    const auto node = value_of(Node::open(place.create("node", {.pool_bytes = 3 * kStateBytes}),
                                           {.log = place.options, .services = {&keeper}}));
     for (int i = 0; i < 3; ++i) keeper.write_checkpoint(records.bytes(), kStateBytes);
     compare(

@@ -33,7 +33,7 @@ bench::Report measure_cases(bench::Run& run, const std::vector<std::string>& wor
             body(place);
         }
     if (rows.empty())
-        bench::throw_error(
+        throw_error(
             Errc::invalid_argument,
             "usage: cinnabar_service_bench [all|large|checkpoint|tail|grow|open|mirror|scaling "
             "[DISK_FOLDER]] [--json]");
@@ -49,7 +49,7 @@ bench::Report measure_cases(bench::Run& run, const std::vector<std::string>& wor
 
 std::filesystem::path Place::create(const std::string& pool, const CreateOptions& sizes) const {
     std::filesystem::remove(folder / pool);
-    or_throw(Log::create(folder / pool, sizes));
+    value_of(Log::create(folder / pool, sizes));
     return folder / pool;
 }
 

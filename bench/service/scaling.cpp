@@ -15,9 +15,9 @@ class Counters final : public LoggedState {
     Counters() : LoggedState("counters") {}
 
     void update(const Tid& tid, const KeyRange& read, const KeyRange& written) {
-        or_throw(look_up(
+        value_of(look_up(
             tid, read, [](std::span<const Fields* const>) {}, LockMode::exclusive));
-        or_throw(write(tid, written, {"1"}));
+        value_of(write(tid, written, {"1"}));
     }
 
   private:
@@ -27,7 +27,7 @@ class Counters final : public LoggedState {
 
 struct CountingNode {
     explicit CountingNode(const Place& place)
-        : node(or_throw(Node::open(place.create("node", {.pool_bytes = 64 * kMiB}),
+        : node(value_of(Node::open(place.create("node", {.pool_bytes = 64 * kMiB}),
                                    {.log = place.options, .services = {&counters}}))) {}
 
     Counters counters;
@@ -44,7 +44,7 @@ double time_per_step(CountingNode& one, int steps, const Step& step) {
     Transaction transaction = one.node->begin();
     const double start = bench::now_us(CLOCK_PROCESS_CPUTIME_ID);
     for (int i = 0; i < steps; ++i) step(one.counters, transaction.tid(), i);
-    or_throw(transaction.commit());
+    value_of(transaction.commit());
     return (bench::now_us(CLOCK_PROCESS_CPUTIME_ID) - start) / steps;
 }
 
@@ -61,14 +61,14 @@ double time_per_commit(CountingNode& one, int threads) {
             for (int i = 0; i < kCommits / threads; ++i) {
                 Transaction transaction = one.node->begin();
                 one.counters.update(transaction.tid(), "key", "key");
-                or_throw(transaction.commit());
+                value_of(transaction.commit());
             }
             done.count_down();
             may_end.wait();
         });
     ready.arrive_and_wait();
     const double start = bench::now_us(CLOCK_PROCESS_CPUTIME_ID);
-    or_throw(first.commit());
+    value_of(first.commit());
     done.wait();
     const double time = bench::now_us(CLOCK_PROCESS_CPUTIME_ID) - start;
     may_end.count_down();

@@ -16,8 +16,6 @@
 
 namespace cinnabar::store_bench {
 
-using bench::or_throw;
-
 struct StoreKind {
     std::string name;
     OpenStore open = nullptr;

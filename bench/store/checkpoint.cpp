@@ -12,10 +12,10 @@ namespace cinnabar::store_bench {
 // save falls into the next cycle.
 void time_checkpoints(benchmark::State& state, const Setup& setup,
                       std::unique_ptr<KeyValueState> participant) {
-    const auto store = or_throw(CinnabarStore::open(setup.site, std::move(participant)));
+    const auto store = value_of(CinnabarStore::open(setup.site, std::move(participant)));
     const Draws draws(setup.keys, Distribution::uniform);
     Workload workload(draws);
-    or_throw(run_transaction(store->node(),
+    value_of(run_transaction(store->node(),
                              [&](const Tid& tid) { return store->state().fill(tid, setup.keys); }));
     workload.begin_slice(1, Sharing::same_keys);
     const auto cycle = [&]() -> bench::Sample {
@@ -24,7 +24,7 @@ void time_checkpoints(benchmark::State& state, const Setup& setup,
         double longest_us = 0, commits = 0;
         for (double last_us = began_us; store->state().saves() == saves; ++commits) {
             bench::throw_if_stopped();
-            or_throw(workload.commit(*store, 0));
+            value_of(workload.commit(*store, 0));
             const double before_us = std::exchange(last_us, bench::now_us());
             longest_us = std::max(longest_us, last_us - before_us);
         }
@@ -37,7 +37,7 @@ void time_checkpoints(benchmark::State& state, const Setup& setup,
     state.counters["longest_wait_ms"] = samples.of("commits", "wait_ms").max();
     state.counters["median_longest_wait_ms"] = bench::median(samples.of("commits", "wait_ms"));
     state.counters["save_ms"] = bench::median(samples.of("commits", "save_ms"));
-    or_throw(workload.check(*store));
+    value_of(workload.check(*store));
 }
 
 }  // namespace cinnabar::store_bench

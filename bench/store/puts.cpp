@@ -14,8 +14,8 @@ class Subject {
         : kind_(std::move(kind)),
           setup_(setup),
           workload_(draws),
-          store_(or_throw(kind_.open(setup.site))) {
-        or_throw(workload_.load(*store_));
+          store_(value_of(kind_.open(setup.site))) {
+        value_of(workload_.load(*store_));
     }
 
     bench::Case as_case(std::string name, unsigned threads, Sharing sharing) {
@@ -27,7 +27,7 @@ class Subject {
         if (const auto right =
                 workload_.check_and_recover(std::move(store_), kind_.open, setup_.site);
             !right)
-            bench::throw_error(right.error().code, kind_.name + ": " + right.error().message);
+            throw_error(right.error().code, kind_.name + ": " + right.error().message);
     }
 
   private:

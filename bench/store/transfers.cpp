@@ -75,7 +75,7 @@ class Tellers {
         const auto to =
             static_cast<uint32_t>((from + 1 + teller.random() % (kAccounts - 1)) % kAccounts);
         const uint64_t start_ns = bench::Clock::monotonic_ns();
-        or_throw(run_transaction(store_.node(), [&](const Tid& tid) {
+        value_of(run_transaction(store_.node(), [&](const Tid& tid) {
             ++teller.attempts;
             return move_one(tid, key_of(from), key_of(to));
         }));
@@ -94,9 +94,9 @@ class Tellers {
 }  // namespace
 
 void compare_transfers(benchmark::State& state, const Setup& setup) {
-    const auto store = or_throw(CinnabarStore::open(setup.site, std::make_unique<MapState>()));
+    const auto store = value_of(CinnabarStore::open(setup.site, std::make_unique<MapState>()));
     for (uint32_t account = 0; account < kAccounts; ++account)
-        or_throw(store->put(0, std::array{key_of(account)}, "0"));
+        value_of(store->put(0, std::array{key_of(account)}, "0"));
 
     Tellers exclusive("exclusive", *store, LockMode::exclusive);
     Tellers plain("plain", *store, LockMode::shared);
@@ -107,10 +107,10 @@ void compare_transfers(benchmark::State& state, const Setup& setup) {
 
     const Transaction audit = store->node().begin();
     for (uint32_t account = 0; account < kAccounts; ++account)
-        if (or_throw(store->state().get(audit.tid(), key_of(account), LockMode::shared)) !=
+        if (value_of(store->state().get(audit.tid(), key_of(account), LockMode::shared)) !=
             std::to_string(exclusive.paid_to(account) + plain.paid_to(account)))
-            bench::throw_error(Errc::corrupt, "the balance of account " + std::to_string(account) +
-                                                  " is not the sum of its committed transfers");
+            throw_error(Errc::corrupt, "the balance of account " + std::to_string(account) +
+                                           " is not the sum of its committed transfers");
 }
 
 }  // namespace cinnabar::store_bench

@@ -125,8 +125,7 @@ Result<void> Workload::commit(Store& store, unsigned thread) {
 double Workload::measure(Store& store, unsigned threads, Sharing sharing, uint64_t length_ns) {
     begin_slice(threads, sharing);
     return bench::measure_throughput(
-        threads, length_ns, [&](unsigned thread) { bench::or_throw(commit(store, thread)); },
-        UINT32_MAX);
+        threads, length_ns, [&](unsigned thread) { value_of(commit(store, thread)); }, UINT32_MAX);
 }
 
 Result<void> Workload::check(Store& store) const {

@@ -24,8 +24,8 @@ bench::Report measure_rows(bench::Run& run, const std::vector<std::string>& word
         rows.back()["row"] = name;
     }
     if (rows.empty())
-        bench::throw_error(Errc::invalid_argument,
-                           "no such row: give `all` or a name such as tcp-emulated-1");
+        throw_error(Errc::invalid_argument,
+                    "no such row: give `all` or a name such as tcp-emulated-1");
     return run.report({{"results", rows}}, bench::table(rows, {{"row", "row"},
                                                                {"us", "us"},
                                                                {"floor us", "floor_us"},

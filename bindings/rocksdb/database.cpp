@@ -25,11 +25,11 @@ void check_wal_folder(WalPool& pool, const Path& pool_path, const Owner& owner,
         !is_same(owner.wal_folder, folder) && pool.has_writes_of(owner.wal_folder);
     const bool is_copy = !is_same(owner.pool, pool_path) && pool.has_writes_of(folder);
     if (!has_wal_file(folder) || (is_elsewhere && !is_copy))
-        refuse(Errc::invalid_argument, shown(folder) +
-                                           " lacks the database's live WAL files, which were in " +
-                                           shown(owner.wal_folder) +
-                                           ": name their directory as wal_dir; if they were "
-                                           "deleted, run cinnabar export-rocksdb --salvage");
+        throw_error(Errc::invalid_argument,
+                    quoted(folder) + " lacks the database's live WAL files, which were in " +
+                        quoted(owner.wal_folder) +
+                        ": name their directory as wal_dir; if they were "
+                        "deleted, run cinnabar export-rocksdb --salvage");
 }
 
 std::map<Path, uint64_t> replace_placeholders(WalPool& pool, const Path& folder) {
@@ -65,24 +65,25 @@ void check_no_other_user(const Owner& owner, const Path& pool, const Path& folde
     if (!is_same(owner.pool, pool) || is_same(owner.database, folder)) return;
     const uint64_t token = CurrentFile::read(owner.database / "CURRENT").token;
     if (token != kNoToken && owner.accepts(token))
-        refuse(Errc::invalid_argument, shown(folder) + " is a copy of the database " +
-                                           shown(owner.database) +
-                                           ", or has been given its pool: " + advice);
+        throw_error(Errc::invalid_argument, quoted(folder) + " is a copy of the database " +
+                                                quoted(owner.database) +
+                                                ", or has been given its pool: " + advice);
 }
 
 // A mistyped path must not cost the writes in the pool that CURRENT names.
 void check_named_pool_is_useless(const CurrentFile& current, const Path& pool) {
     if (is_same_path(current.pool, pool) || !fs::exists(current.pool)) return;
     bool is_useful = true;
-    (void)attempt([&] {
+    (void)caught_any([&] {
         is_useful =
             WalPool({current.pool}, WalPool::Access::read).last_owner().accepts(current.token);
     });
     if (is_useful)
-        refuse(Errc::invalid_argument, "the pool " + shown(pool) +
-                                           " does not exist or does not fit: use the database's "
-                                           "pool " +
-                                           shown(current.pool));
+        throw_error(Errc::invalid_argument,
+                    "the pool " + quoted(pool) +
+                        " does not exist or does not fit: use the database's "
+                        "pool " +
+                        quoted(current.pool));
 }
 
 void set_aside(const Path& pool, const std::string& suffix) {
@@ -95,7 +96,7 @@ void set_aside(const Path& pool, const std::string& suffix) {
 
 // The copy is a precaution. If its failure left the placeholder, a repair would replay the file.
 void move_to_lost(WalPool& pool, const Placeholder& wal, const Path& file, const Path& like) {
-    (void)attempt([&] {
+    (void)caught_any([&] {
         fs::create_directory(folder_of(file) / "lost");
         copy_out(pool, wal, like, folder_of(file) / "lost" / file.filename());
     });
@@ -107,8 +108,9 @@ Exported export_without_current(const Path& pool, const Path& folder, Path wal_f
     WalPool source({pool}, WalPool::Access::salvage);
     Owner owner = source.last_owner();
     if (!is_same(owner.database, folder) && !fs::exists(folder / "IDENTITY"))
-        refuse(Errc::not_found,
-               shown(folder) + " is not a RocksDB database: it has no file CURRENT or IDENTITY");
+        throw_error(
+            Errc::not_found,
+            quoted(folder) + " is not a RocksDB database: it has no file CURRENT or IDENTITY");
     check_no_other_user(owner, pool, folder, "use a copy of the pool");
     const os::Descriptor lock = lock_database(folder);
     if (owner.accepts(kNoToken)) return {};
@@ -144,11 +146,11 @@ void check_pool_exists(const Path& pool, const Path& folder) {
     const CurrentFile current = CurrentFile::read(folder / "CURRENT");
     const bool exists = fs::exists(pool);
     if (current.token == kNoToken || (exists && !fs::is_empty(pool))) return;
-    refuse(Errc::not_found, "the pool " + shown(pool) +
-                                (exists ? " is empty: " : " does not exist: ") +
-                                "this database's WAL was in " + shown(current.pool) +
-                                "; if that is lost, repair the database with the plugin, which "
-                                "loses the writes since the last flush");
+    throw_error(Errc::not_found,
+                "the pool " + quoted(pool) + (exists ? " is empty: " : " does not exist: ") +
+                    "this database's WAL was in " + quoted(current.pool) +
+                    "; if that is lost, repair the database with the plugin, which "
+                    "loses the writes since the last flush");
 }
 
 Database::Database(const PoolOptions& options, const Path& folder, bool invents_names)
@@ -157,7 +159,7 @@ Database::Database(const PoolOptions& options, const Path& folder, bool invents_
       current_(folder_ / "CURRENT"),
       token_(CurrentFile::read(current_).token) {
     check_pool_exists(pool_path_, folder_);
-    if (!fs::exists(pool_path_)) unwrap(Log::create(pool_path_, options.create));
+    if (!fs::exists(pool_path_)) value_of(Log::create(pool_path_, options.create));
     pool_ = std::make_shared<WalPool>(options, WalPool::Access::write);
     owner_ = pool_->last_owner();
     // If CURRENT was lost, the placeholders prove whose pool it is. RepairDB then gets its writes.
@@ -241,9 +243,10 @@ std::optional<Placeholder> Database::create_wal(const Path& file) {
     const std::optional<Placeholder> wal = pool_->create(owner_.pool_id, file);
     lock.unlock();
     if (!wal) return {};
-    Result<void> written = attempt([&] { replace_file(file, current_, wal->text()); });  // Rule 3.
+    Result<void> written =
+        caught_any([&] { replace_file(file, current_, wal->text()); });  // Rule 3.
     if (!written && !fs::exists(file)) release_wal(file, *wal);
-    unwrap(std::move(written));
+    value_of(std::move(written));
     return wal;
 }
 
@@ -261,7 +264,8 @@ void Database::set_flushed_wals_aside() {
     if (!folder) return;
     const FlushedWals flushed(folder_);
     for (const auto& [file, wal] : Placeholder::all_in(*folder)) {
-        if (!flushed.contains(file) || !attempt([&, old = wal] { pool_->size_of(old); })) continue;
+        if (!flushed.contains(file) || !caught_any([&, old = wal] { pool_->size_of(old); }))
+            continue;
         move_to_lost(*pool_, wal, file, file);
         release_wal(file, wal);
     }
@@ -305,7 +309,7 @@ std::map<Path, Placeholder> deleted_placeholders(WalPool& pool, const Path& pool
         for (const auto& [name, wal] : pool.written_files(owner.pool_id))
             if (const Path file = *wal_folder / name;
                 !name.empty() && read_head(file).value_or("").empty() &&
-                attempt([&, listed = wal] { pool.size_of(listed); }))
+                caught_any([&, listed = wal] { pool.size_of(listed); }))
                 deleted[file] = wal;
     return deleted;
 }
@@ -317,20 +321,22 @@ Exported export_database(const Path& pool, const Path& folder, const Path& wal_f
     if (salvage && current.token == kNoToken && !current.names_manifest_in(folder))
         return export_without_current(pool, folder, wal_folder);
     if (current.original.empty())
-        refuse(Errc::not_found, shown(folder) +
-                                    " is not a RocksDB database: it has no file CURRENT; if that "
-                                    "was lost, use --salvage, and then repair the database");
+        throw_error(Errc::not_found,
+                    quoted(folder) +
+                        " is not a RocksDB database: it has no file CURRENT; if that "
+                        "was lost, use --salvage, and then repair the database");
     check_pool_exists(pool, folder);
     const os::Descriptor lock = lock_database(folder);
     if (current.token == kNoToken && Placeholder::all_in(wal_folder).empty()) {
         sync_folder(folder);  // An earlier export may have failed in its last sync.
         return {};
     }
-    if (!has_wal_file(wal_folder)) (void)attempt([&] { Database({pool}, folder, salvage); });
+    if (!has_wal_file(wal_folder)) (void)caught_any([&] { Database({pool}, folder, salvage); });
     if (!has_wal_file(wal_folder) && !salvage)
-        refuse(Errc::not_found, shown(wal_folder) +
-                                    " has no WAL file: name the database's wal_dir with --wal-dir, "
-                                    "or use --salvage if the files were deleted");
+        throw_error(Errc::not_found,
+                    quoted(wal_folder) +
+                        " has no WAL file: name the database's wal_dir with --wal-dir, "
+                        "or use --salvage if the files were deleted");
     if (salvage) {
         if (WalPool damaged({pool}, WalPool::Access::salvage); damaged.corruption()) {
             // The record of the owner may be the corrupt one.
@@ -361,14 +367,15 @@ void abandon_pool(const Path& pool, const Path& folder, const Error& refusal, bo
         fs::remove(copy);
         std::optional<WalPool> damaged;
         const auto open = [&](const Path& file) {
-            return attempt([&] { damaged.emplace(PoolOptions{file}, WalPool::Access::salvage); });
+            return caught_any(
+                [&] { damaged.emplace(PoolOptions{file}, WalPool::Access::salvage); });
         };
         auto opened = open(pool);
         if (!opened) opened = salvage_pool(pool, copy).and_then([&](auto&&) { return open(copy); });
         fs::remove(copy);
         if (!opened && !causes.contains(opened.error().code)) throw Error(opened.error());
         Owner owner;
-        if (damaged) (void)attempt([&] { owner = damaged->last_owner(); });
+        if (damaged) (void)caught_any([&] { owner = damaged->last_owner(); });
         if (is_unmatched && owner.accepts(current.token)) throw Error(refusal);
         if (is_unmatched)
             check_no_other_user(owner, pool, folder, "repair it with a copy of the pool");
@@ -378,12 +385,13 @@ void abandon_pool(const Path& pool, const Path& folder, const Error& refusal, bo
         };
         if (!is_named && !is_same(owner.database, folder) &&
             !is_same_path(current.pool, owner.pool) && std::ranges::none_of(wals, is_in_pool))
-            refuse(Errc::invalid_argument,
-                   "nothing shows that " + shown(pool) + " is the pool of " + shown(folder) +
-                       ": correct the path; if the pool is lost, repair the database with the path "
-                       "of a new pool, which loses the writes since the last flush");
+            throw_error(
+                Errc::invalid_argument,
+                "nothing shows that " + quoted(pool) + " is the pool of " + quoted(folder) +
+                    ": correct the path; if the pool is lost, repair the database with the path "
+                    "of a new pool, which loses the writes since the last flush");
         for (const auto& [file, wal] : wals)
-            if (damaged && attempt([&, lost = wal] { damaged->size_of(lost); }))
+            if (damaged && caught_any([&, lost = wal] { damaged->size_of(lost); }))
                 copy_out(*damaged, wal, file, file);
         set_aside(pool, is_unmatched ? ".unmatched" : ".corrupt");
     }

@@ -19,8 +19,8 @@ bool parse_numbers(const std::string& text, std::initializer_list<uint64_t*> num
     words >> version;
     for (uint64_t* number : numbers) words >> *number;
     if (version > 1)
-        refuse(Errc::unsupported_version,
-               shown(file) + " was written by a later release: use that");
+        throw_error(Errc::unsupported_version,
+                    quoted(file) + " was written by a later release: use that");
     return version == 1 && words.get() == '\n';
 }
 
@@ -73,7 +73,7 @@ CurrentFile CurrentFile::read(const Path& file) {
 std::string CurrentFile::text(const Path& pool_path) const {
     if (token == kNoToken) return original;
     return original + std::string(kCurrentMark) + "1 " + std::to_string(token) +
-           "\nThe write-ahead log of this database is in the cinnabar pool " + shown(pool_path) +
+           "\nThe write-ahead log of this database is in the cinnabar pool " + quoted(pool_path) +
            ".\nOpen the database with libcinnabar_rocksdb, or run cinnabar export-rocksdb first.\n"
            "Editing this file, or a repair without the plugin, loses the writes in the pool.";
 }

@@ -14,19 +14,12 @@ namespace {
 void check_call(bool has_worked, const std::string& action, const Path& path) {
     if (has_worked) return;
     const int number = errno;
-    refuse(number == ENOSPC || number == EDQUOT ? Errc::disk_full : Errc::io,
-           "cannot " + action + " " + shown(path) + ": " + std::generic_category().message(number));
+    throw_error(
+        number == ENOSPC || number == EDQUOT ? Errc::disk_full : Errc::io,
+        "cannot " + action + " " + quoted(path) + ": " + std::generic_category().message(number));
 }
 
 }  // namespace
-
-void refuse(Errc code, std::string message) {
-    throw Error{code, std::move(message), std::nullopt, std::nullopt};
-}
-
-std::string shown(const Path& path) {
-    return "'" + path.native() + "'";
-}
 
 Path folder_of(const Path& file) {
     return file.has_parent_path() ? file.parent_path() : ".";
@@ -51,7 +44,7 @@ std::optional<std::string> read_head(const Path& path) {
 void replace_file(const Path& path, const Path& like, const std::function<std::string()>& next) {
     const Path draft = path.native() + ".cinnabar-new";
     ::unlink(draft.c_str());
-    Result<void> done = attempt([&] {
+    Result<void> done = caught_any([&] {
         const os::Descriptor made = os::Descriptor::open(draft, O_WRONLY | O_CREAT | O_EXCL, 0666);
         check_call(made.valid(), "create", draft);
         const os::File file(made.get(), draft);
@@ -61,12 +54,12 @@ void replace_file(const Path& path, const Path& like, const std::function<std::s
         }
         uint64_t offset = 0;
         for (std::string piece; !(piece = next()).empty(); offset += piece.size())
-            unwrap(file.write(offset, std::as_bytes(std::span(piece))));
+            value_of(file.write(offset, std::as_bytes(std::span(piece))));
         check_call(::fsync(made.get()) == 0, "write", draft);
         check_call(std::rename(draft.c_str(), path.c_str()) == 0, "replace", path);
     });
     if (!done) ::unlink(draft.c_str());
-    unwrap(std::move(done));
+    value_of(std::move(done));
     sync_folder(folder_of(path));
 }
 
@@ -95,7 +88,7 @@ os::Descriptor lock_database(const Path& folder) {
     whole.l_type = F_WRLCK;
     const bool is_locked = ::fcntl(file.get(), F_OFD_SETLK, &whole) == 0;
     if (!is_locked && (errno == EAGAIN || errno == EACCES))
-        refuse(Errc::locked, "the database " + shown(folder) + " is open: close it first");
+        throw_error(Errc::locked, "the database " + quoted(folder) + " is open: close it first");
     check_call(is_locked, "lock", path);
     return file;
 }

@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 
+#include "base/throwing.hpp"
 #include "cinnabar/result.hpp"
 #include "os/file.hpp"
 
@@ -15,28 +16,6 @@ namespace cinnabar::rocks {
 
 using Path = std::filesystem::path;
 
-[[noreturn]] void refuse(Errc code, std::string message);
-
-template <class T>
-T unwrap(Result<T>&& result) {
-    if (!result) throw Error(std::move(result.error()));
-    if constexpr (!std::is_void_v<T>) return std::move(*result);
-}
-
-// Turns what `call` throws into a result.
-template <class Call>
-Result<void> attempt(const Call& call) {
-    try {
-        call();
-        return {};
-    } catch (const Error& error) {
-        return fail(error);
-    } catch (const std::exception& error) {
-        return fail(Errc::io, error.what());
-    }
-}
-
-std::string shown(const Path& path);
 Path folder_of(const Path& file);
 // False if either does not exist.
 bool is_same(const Path& one, const Path& other);

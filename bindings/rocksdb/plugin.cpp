@@ -20,8 +20,8 @@ uint64_t mebibytes_of(const std::string& name, const std::string& value) {
     uint64_t number = 0;
     const char* const end = value.data() + value.size();
     if (std::from_chars(value.data(), end, number).ptr != end || number < 16 || number > 255 << 10)
-        refuse(Errc::invalid_argument,
-               name + " must be a number of MiB from 16 to 261120, not '" + value + "'");
+        throw_error(Errc::invalid_argument,
+                    name + " must be a number of MiB from 16 to 261120, not '" + value + "'");
     return number << 20;
 }
 
@@ -31,7 +31,7 @@ PoolOptions parse_uri(const std::string& uri) {
     std::string path;
     std::getline(rest, path, '?');
     if (path.empty() || path.find('\0') != std::string::npos)
-        refuse(Errc::invalid_argument, "'" + uri + "' must have the form cinnabar://POOL");
+        throw_error(Errc::invalid_argument, "'" + uri + "' must have the form cinnabar://POOL");
     PoolOptions options{std::filesystem::absolute(path)};
     CreateOptions& sizes = options.create;
     std::optional<uint64_t> initial, maximum;
@@ -43,7 +43,7 @@ PoolOptions parse_uri(const std::string& uri) {
         else if (name == "emulate" && (value == "cache_line" || value == "byte"))
             options.emulate = value == "byte" ? Emulate::byte : Emulate::cache_line;
         else if (option != "emulate=no")
-            refuse(
+            throw_error(
                 Errc::invalid_argument,
                 "unknown option '" + option +
                     "': use size_mb=N, max_size_mb=N or emulate=cache_line|byte|no, joined by &");
@@ -51,7 +51,7 @@ PoolOptions parse_uri(const std::string& uri) {
     sizes.max_pool_bytes = maximum.value_or(std::max(sizes.max_pool_bytes, initial.value_or(0)));
     sizes.pool_bytes = initial.value_or(std::min(sizes.pool_bytes, sizes.max_pool_bytes));
     if (sizes.pool_bytes > sizes.max_pool_bytes)
-        refuse(Errc::invalid_argument, "size_mb exceeds max_size_mb");
+        throw_error(Errc::invalid_argument, "size_mb exceeds max_size_mb");
     // Each new segment costs several syncs, which writers without `sync` would notice.
     sizes.segment_bytes =
         std::clamp<uint64_t>(std::bit_floor(sizes.pool_bytes / 32), 1 << 20, 16 << 20);
@@ -81,7 +81,7 @@ void require_same_version() {
     ObjectLibrary::Default()->AddFactory<FileSystem>(
         ObjectLibrary::PatternEntry("cinnabar", false).AddSeparator("://", false),
         [](const std::string& uri, std::unique_ptr<FileSystem>* made, std::string* problem) {
-            const auto done = attempt([&] { *made = new_pool_file_system(parse_uri(uri)); });
+            const auto done = caught_any([&] { *made = new_pool_file_system(parse_uri(uri)); });
             if (!done) *problem = done.error().message;
             return made->get();
         });
@@ -92,7 +92,7 @@ void require_same_version() {
 
 rocksdb::Status cinnabar::new_rocksdb_env(const std::string& uri,
                                           std::unique_ptr<rocksdb::Env>* env) {
-    const auto done = rocks::attempt([&] {
+    const auto done = caught_any([&] {
         *env = rocksdb::NewCompositeEnv(rocks::new_pool_file_system(rocks::parse_uri(uri)));
     });
     return done ? rocksdb::Status::OK() : rocksdb::Status::InvalidArgument(done.error().message);

@@ -38,14 +38,14 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
     IOStatus LockFile(File name, Io io, rocksdb::FileLock** lock, Debug debug) override {
         IOStatus status = target()->LockFile(name, io, lock, debug);
         if (!status.ok() || Path(name).filename() != "LOCK") return status;
-        if (const auto opened = attempt([&] { open_database(folder_of(name), *lock); }); !opened)
+        if (const auto opened = caught_any([&] { open_database(folder_of(name), *lock); }); !opened)
             refused_.add({*lock, folder_of(name), opened.error()});
         return status;
     }
 
     IOStatus UnlockFile(rocksdb::FileLock* lock, Io io, Debug debug) override {
         if (std::lock_guard guard(mutex_); database_ && lock == lock_)
-            (void)attempt([&] { std::exchange(database_, nullptr)->close(); });
+            (void)caught_any([&] { std::exchange(database_, nullptr)->close(); });
         refused_.remove(lock);
         return target()->UnlockFile(lock, io, debug);
     }
@@ -122,7 +122,7 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
             }
             const auto wal = Placeholder::read(from);
             if (!wal || is_same(from, to) ||
-                (is_repair && !attempt([&] { pool()->size_of(*wal); })))
+                (is_repair && !caught_any([&] { pool()->size_of(*wal); })))
                 return target()->RenameFile(from, to, io, debug);
             if (to.ends_with(".trash"))  // SstFileManager deletes it later.
                 replace_file(to, from, "");
@@ -220,9 +220,9 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
     void open_database(const Path& folder, const void* lock) {
         std::lock_guard guard(mutex_);
         if (database_)
-            refuse(Errc::locked, "the pool " + shown(settings_.path) +
-                                     " is in use by the database " + shown(database_->folder()) +
-                                     ": give each database its own");
+            throw_error(Errc::locked,
+                        "the pool " + quoted(settings_.path) + " is in use by the database " +
+                            quoted(database_->folder()) + ": give each database its own");
         read_only_.reset();
         deleted_.clear();
         database_ = std::make_shared<Database>(settings_, folder);
@@ -231,7 +231,7 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
     }
 
     void begin_repair(RefusedFolders::Refusal refusal) {
-        const auto begun = attempt([&] {
+        const auto begun = caught_any([&] {
             abandon_pool(settings_.path, refusal.folder, refusal.error, true);
             open_database(refusal.folder, refusal.lock);
         });
@@ -242,8 +242,8 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
 
     // A restore takes no lock. Like DestroyDB, it must also work if the pool is lost or corrupt.
     void free_pool_of(const Path& folder) const {
-        if (const auto freed = attempt([&] { Database(settings_, folder).disown(); }); !freed)
-            (void)attempt([&] { abandon_pool(settings_.path, folder, freed.error(), false); });
+        if (const auto freed = caught_any([&] { Database(settings_, folder).disown(); }); !freed)
+            (void)caught_any([&] { abandon_pool(settings_.path, folder, freed.error(), false); });
     }
 
     std::optional<Placeholder> placeholder_at(const Path& name) const {
@@ -263,7 +263,7 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
     static IOStatus unless_in_pool(File name, const std::string& call,
                                    const std::function<IOStatus()>& pass) {
         bool is_in_pool = false;
-        const auto read = attempt([&] { is_in_pool = Placeholder::read(name).has_value(); });
+        const auto read = caught_any([&] { is_in_pool = Placeholder::read(name).has_value(); });
         if (!read) return io_status_of(read.error());
         if (!is_in_pool) return pass();
         return IOStatus::NotSupported(call + " of a WAL file in a cinnabar pool", name);
@@ -274,7 +274,8 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
         if (!database()) check_pool_exists(settings_.path, folder_of(current));
         for (;;) {
             const uint64_t token = CurrentFile::read(current).token;
-            const auto checked = attempt([&] { pool()->checked_owner(folder_of(current), token); });
+            const auto checked =
+                caught_any([&] { pool()->checked_owner(folder_of(current), token); });
             if (checked) return;
             if (std::lock_guard guard(mutex_);
                 checked.error().code == Errc::replaced && std::exchange(read_only_, nullptr))

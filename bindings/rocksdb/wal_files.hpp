@@ -37,7 +37,7 @@ inline IOStatus io_status_of(const Error& error) {
 template <class Call>
 IOStatus guarded(const Call& call) {
     IOStatus status;
-    const Result<void> done = attempt([&] { status = call(); });
+    const Result<void> done = caught_any([&] { status = call(); });
     return done ? std::move(status) : io_status_of(done.error());
 }
 

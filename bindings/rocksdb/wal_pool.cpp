@@ -20,8 +20,8 @@ struct OwnerHead {
 template <class Head>
 std::string_view split(const Record& record, Head& head) {
     if (record.payload.size() < sizeof head || record.kind != 0)
-        refuse(Errc::corrupt, "the pool's record at LSN " + std::to_string(record.lsn.value) +
-                                  " was not written by this release of the RocksDB plugin");
+        throw_error(Errc::corrupt, "the pool's record at LSN " + std::to_string(record.lsn.value) +
+                                       " was not written by this release of the RocksDB plugin");
     std::memcpy(&head, record.payload.data(), sizeof head);
     return {reinterpret_cast<const char*>(record.payload.data()) + sizeof head,
             record.payload.size() - sizeof head};
@@ -38,13 +38,14 @@ Log open_log(const PoolOptions& options, WalPool::Access access) {
     OpenOptions open;
     open.read_only = access != WalPool::Access::write;
     open.emulate = options.emulate;
-    Log log = unwrap(Log::open(options.path, open));
+    Log log = value_of(Log::open(options.path, open));
     for (const StreamInfo& stream : log.streams())
         if (stream.name != kOwnerStream && stream.name != kWalStream)
-            refuse(Errc::invalid_argument, "the pool " + shown(options.path) +
-                                               " belongs to another program: name a new file");
+            throw_error(Errc::invalid_argument, "the pool " + quoted(options.path) +
+                                                    " belongs to another program: name a new file");
     if (access == WalPool::Access::salvage && log.report().has_writer)
-        refuse(Errc::locked, "the pool " + shown(options.path) + " is in use: close its database");
+        throw_error(Errc::locked,
+                    "the pool " + quoted(options.path) + " is in use: close its database");
     return log;
 }
 
@@ -56,10 +57,10 @@ WalPool::WalPool(const PoolOptions& options, Access access)
       log_(open_log(options, access)),
       owners_(open_stream(kOwnerStream, Reserve::yes)),
       wals_(open_stream(kWalStream, Reserve::no)) {
-    const Result<void> scanned = attempt([&] {
+    const Result<void> scanned = caught_any([&] {
         scan();
         if (!log_.report().clean())
-            refuse(Errc::corrupt, "the pool " + shown(path_) + " is corrupt");
+            throw_error(Errc::corrupt, "the pool " + quoted(path_) + " is corrupt");
     });
     if (scanned) return;
     corruption_ = scanned.error();
@@ -70,9 +71,9 @@ WalPool::WalPool(const PoolOptions& options, Access access)
 
 Stream WalPool::open_stream(std::string_view name, Reserve reserve) {
     auto stream = log_.stream(name);
-    if (access_ != Access::write) return unwrap(std::move(stream));
-    Stream opened = stream ? *stream : unwrap(log_.add_stream(name, Writers::many, reserve));
-    if (service_of(opened).value == 0) unwrap(log_.add_service(name, name));
+    if (access_ != Access::write) return value_of(std::move(stream));
+    Stream opened = stream ? *stream : value_of(log_.add_stream(name, Writers::many, reserve));
+    if (service_of(opened).value == 0) value_of(log_.add_service(name, name));
     return opened;
 }
 
@@ -86,8 +87,8 @@ ServiceId WalPool::service_of(const Stream& stream) const {
 
 Owner WalPool::last_owner() const {
     Owner owner;
-    Reader reader = unwrap(owners_.read());
-    while (const auto record = unwrap(reader.next())) {
+    Reader reader = value_of(owners_.read());
+    while (const auto record = value_of(reader.next())) {
         OwnerHead head = {};
         std::string_view paths = split(*record, head);
         owner = {head.pool_id, head.tokens};
@@ -102,37 +103,39 @@ Owner WalPool::last_owner() const {
 Owner WalPool::checked_owner(const Path& database, uint64_t token) const {
     Owner owner = last_owner();
     if (owner.accepts(token)) return owner;
-    const std::string pool = "the pool " + shown(path_);
+    const std::string pool = "the pool " + quoted(path_);
     const std::string salvage = "has lost its file CURRENT, run cinnabar export-rocksdb " +
-                                shown(path_) + " " + shown(database) +
+                                quoted(path_) + " " + quoted(database) +
                                 " --salvage, and then repair it";
     if (token == kNoToken && is_same(owner.database, database))
-        refuse(Errc::invalid_argument,
-               pool + " belongs to another database, which was in this same directory: if that " +
-                   salvage +
-                   "; if it was repaired without the plugin, copy lost/*.log back, and repair it "
-                   "with the plugin; if it was deleted or replaced, delete the pool, and with it "
-                   "the unflushed writes");
+        throw_error(
+            Errc::invalid_argument,
+            pool + " belongs to another database, which was in this same directory: if that " +
+                salvage +
+                "; if it was repaired without the plugin, copy lost/*.log back, and repair it "
+                "with the plugin; if it was deleted or replaced, delete the pool, and with it "
+                "the unflushed writes");
     if (token == kNoToken)
-        refuse(Errc::invalid_argument, pool + " belongs to another database, which was at " +
-                                           shown(owner.database) +
-                                           ": name a new pool; but if that database has moved "
-                                           "here and " +
-                                           salvage);
-    refuse(Errc::invalid_argument,
-           pool + " belongs to another database than " + shown(database) +
-               ", or to an older or newer copy of it: use the pool that its file CURRENT names, "
-               "from the same moment; if there is none, repair the database with the plugin, which "
-               "loses the unflushed writes that this pool lacks");
+        throw_error(Errc::invalid_argument, pool + " belongs to another database, which was at " +
+                                                quoted(owner.database) +
+                                                ": name a new pool; but if that database has moved "
+                                                "here and " +
+                                                salvage);
+    throw_error(
+        Errc::invalid_argument,
+        pool + " belongs to another database than " + quoted(database) +
+            ", or to an older or newer copy of it: use the pool that its file CURRENT names, "
+            "from the same moment; if there is none, repair the database with the plugin, which "
+            "loses the unflushed writes that this pool lacks");
 }
 
 void WalPool::set_owner(const Owner& owner) {
     const ServiceId service = service_of(owners_);
     const std::string paths = owner.pool.native() + '\0' + owner.database.native() + '\0' +
                               owner.wal_folder.native() + '\0';
-    const Lsn lsn = unwrap(append_joined(owners_, OwnerHead{owner.pool_id, owner.tokens}, paths,
-                                         {.service = service, .checkpoint = true}));
-    unwrap(log_.release(service, lsn));
+    const Lsn lsn = value_of(append_joined(owners_, OwnerHead{owner.pool_id, owner.tokens}, paths,
+                                           {.service = service, .checkpoint = true}));
+    value_of(log_.release(service, lsn));
 }
 
 // --- Reading ------------------------------------------------------------------------------------
@@ -140,11 +143,11 @@ void WalPool::set_owner(const Owner& owner) {
 // A read-only pool repeats this to follow the writer, which may release the log meanwhile.
 void WalPool::scan() {
     for (;;) {
-        Result<void> done = attempt([&] {
+        Result<void> done = caught_any([&] {
             const Lsn oldest = wals_.low_water();
             std::erase_if(files_, [&](const auto& file) { return file.second.created < oldest; });
-            Reader reader = unwrap(wals_.read(std::max(scanned_, oldest), Frontier::published));
-            while (const auto record = unwrap(reader.next())) {
+            Reader reader = value_of(wals_.read(std::max(scanned_, oldest), Frontier::published));
+            while (const auto record = value_of(reader.next())) {
                 uint64_t id = 0;
                 const size_t bytes = split(*record, id).size();
                 if (id == kNameId) read_name(split(*record, id));
@@ -154,7 +157,7 @@ void WalPool::scan() {
                 scanned_ = reader.position();
             }
         });
-        if (done || done.error().code != Errc::below_low_water) return unwrap(std::move(done));
+        if (done || done.error().code != Errc::below_low_water) return value_of(std::move(done));
     }
 }
 
@@ -209,20 +212,21 @@ uint64_t WalPool::size_of(const Placeholder& wal) {
     if (const auto file = files_.find(wal.id); file != files_.end()) return file->second.bytes;
     // A reader may find no owner record: it can be corrupt, or the writer may be replacing it.
     uint64_t pool_id = 0;
-    (void)attempt([&] { pool_id = last_owner().pool_id; });
+    (void)caught_any([&] { pool_id = last_owner().pool_id; });
     if (wal.pool_id != pool_id && (pool_id != 0 || access_ == Access::write))
-        refuse(Errc::invalid_argument, "a WAL file belongs to another pool than " + shown(path_) +
-                                           ": check the paths of the pool and of wal_dir, or "
-                                           "repair the database to go on without that file");
+        throw_error(Errc::invalid_argument, "a WAL file belongs to another pool than " +
+                                                quoted(path_) +
+                                                ": check the paths of the pool and of wal_dir, or "
+                                                "repair the database to go on without that file");
     if (wal.created < wals_.low_water())
-        refuse(Errc::below_low_water, "the WAL file has been deleted from the pool " +
-                                          shown(path_) +
-                                          "; if the database is a copy, it is older than the pool: "
-                                          "repair it to go on without that file");
+        throw_error(Errc::below_low_water,
+                    "the WAL file has been deleted from the pool " + quoted(path_) +
+                        "; if the database is a copy, it is older than the pool: "
+                        "repair it to go on without that file");
     if (wal.durable > wals_.published() && !corruption_)
-        refuse(
+        throw_error(
             Errc::invalid_argument,
-            "the pool " + shown(path_) +
+            "the pool " + quoted(path_) +
                 " is older than its database: restore both from one backup, or repair the "
                 "database with the plugin, which loses the unflushed writes that this pool lacks");
     return 0;  // None of it was durable.
@@ -231,15 +235,15 @@ uint64_t WalPool::size_of(const Placeholder& wal) {
 std::string WalPool::read(WalCursor& cursor) {
     constexpr uint64_t kPieceBytes = 64 << 10;
     const uint64_t size = size_of(cursor.wal);
-    if (size < cursor.offset) refuse(Errc::below_low_water, "the WAL file has been deleted");
+    if (size < cursor.offset) throw_error(Errc::below_low_water, "the WAL file has been deleted");
     const uint64_t wanted = std::min(size - cursor.offset, kPieceBytes);
     std::string piece;
     if (wanted == 0) return piece;
     piece.reserve(wanted + wanted / 4);
-    Reader reader = unwrap(wals_.read(cursor.next, Frontier::published));
+    Reader reader = value_of(wals_.read(cursor.next, Frontier::published));
     while (piece.size() < wanted) {
         uint64_t id = 0;
-        const std::string_view bytes = split(unwrap(reader.next()).value(), id);
+        const std::string_view bytes = split(value_of(reader.next()).value(), id);
         if (id == cursor.wal.id) piece += bytes;
     }
     cursor.offset += piece.size();
@@ -258,7 +262,7 @@ std::optional<Placeholder> WalPool::create(uint64_t pool_id, const Path& file) {
             .map([&](Lsn) { return first; });
     });
     if (!lsn && lsn.error().code == Errc::full) return {};
-    const Lsn created = files_.emplace(id, Wal{unwrap(std::move(lsn))}).first->second.created;
+    const Lsn created = files_.emplace(id, Wal{value_of(std::move(lsn))}).first->second.created;
     return Placeholder{pool_id, id, created, wals_.durable()};
 }
 
@@ -266,14 +270,14 @@ Lsn WalPool::append(uint64_t id, std::string_view bytes) {
     std::lock_guard lock(mutex_);
     Result<Lsn> lsn = append_joined(wals_, id, bytes);
     if (!lsn && lsn.error().code == Errc::full)
-        refuse(Errc::full,
-               "the pool " + shown(path_) + " is full at " + size_text(log_.pool_bytes()) +
-                   (log_.pool_bytes() < log_.max_pool_bytes() ? ", and cannot grow enough"
-                                                              : ", its maximum size") +
-                   ": reopen the database, and lower max_total_wal_size or run cinnabar grow");
+        throw_error(Errc::full,
+                    "the pool " + quoted(path_) + " is full at " + size_text(log_.pool_bytes()) +
+                        (log_.pool_bytes() < log_.max_pool_bytes() ? ", and cannot grow enough"
+                                                                   : ", its maximum size") +
+                        ": reopen the database, and lower max_total_wal_size or run cinnabar grow");
     if (const auto file = files_.find(id); lsn && file != files_.end())
         file->second.bytes += bytes.size();
-    return unwrap(std::move(lsn));
+    return value_of(std::move(lsn));
 }
 
 void WalPool::release(const std::function<bool(uint64_t id)>& is_deleted) {
@@ -284,7 +288,7 @@ void WalPool::release(const std::function<bool(uint64_t id)>& is_deleted) {
         if (!is_deleted(id)) to = std::min(to, file.created);
     lock.unlock();
     if (to > wals_.durable()) force(Lsn{to.value - 1});
-    if (to > wals_.low_water()) unwrap(log_.release(service_of(wals_), to));
+    if (to > wals_.low_water()) value_of(log_.release(service_of(wals_), to));
     lock.lock();
     std::erase_if(files_, [&](const auto& file) { return is_deleted(file.first); });
 }

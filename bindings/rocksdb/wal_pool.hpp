@@ -70,7 +70,7 @@ class WalPool {
     // These are not durable until force(). create() returns nothing if no segment is free.
     std::optional<Placeholder> create(uint64_t pool_id, const Path& file);
     Lsn append(uint64_t id, std::string_view bytes);
-    void force(Lsn lsn) { unwrap(wals_.force(lsn)); }
+    void force(Lsn lsn) { value_of(wals_.force(lsn)); }
     // Forgets the files that `is_deleted` selects, and frees the space before the oldest other one.
     void release(const std::function<bool(uint64_t id)>& is_deleted);
 

@@ -56,9 +56,9 @@ class WalSource {
             ahead_.pop_front();
             return piece;
         }
-        auto read = attempt([&] { piece = read_wal(*pool_(), cursor_, file_); });
+        auto read = caught_any([&] { piece = read_wal(*pool_(), cursor_, file_); });
         if (!read && !(may_end_ && read.error().code == Errc::below_low_water))
-            unwrap(std::move(read));
+            value_of(std::move(read));
         if (piece.empty()) may_end_ = false;
         return piece;
     }

@@ -3,14 +3,10 @@
 
 #include "base/crc32c_path.hpp"
 #include "base/refused_resource.hpp"
+#include "base/throwing.hpp"
 #include "log/parallel.hpp"
-#include "services/errors.hpp"
 
 namespace cinnabar::backup {
-
-using services::caught;
-using services::throw_error;
-using services::value_of;
 
 // `doing` completes "cannot".
 template <class Call>

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "base/escape.hpp"
-#include "services/errors.hpp"
+#include "base/throwing.hpp"
 
 namespace cinnabar::services {
 

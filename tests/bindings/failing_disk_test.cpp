@@ -125,7 +125,7 @@ TEST_F(FailingDirectory, FailsANewDatabaseWhoseNameIsNotDurable) {
     before_fsync = [&](const fs::path& synced) {
         if (synced == database()) unsyncable = top_;
     };
-    EXPECT_FALSE(rocks::attempt([&] { create_database(); }));
+    EXPECT_FALSE(caught_any([&] { create_database(); }));
 }
 
 TEST_F(FailingDirectory, FailsAnExportUntilItsLastRenameIsDurable) {
@@ -135,7 +135,7 @@ TEST_F(FailingDirectory, FailsAnExportUntilItsLastRenameIsDurable) {
             unsyncable = database();
     };
     for (int attempt = 0; attempt < 2; ++attempt)
-        EXPECT_FALSE(rocks::attempt(
+        EXPECT_FALSE(caught_any(
             [&] { rocks::export_database(top_ / "pool", database(), database(), false); }));
 }
 

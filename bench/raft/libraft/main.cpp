@@ -25,7 +25,7 @@ constexpr unsigned kMembers = 3;
 constexpr uint64_t kPoolBytes = uint64_t{64} << 20;
 
 void check_call(bool has_worked, const char* action) {
-    if (!has_worked) or_throw(Result<void>(fail(os::system_error(errno, action))));
+    if (!has_worked) value_of(Result<void>(fail(os::system_error(errno, action))));
 }
 
 // It includes the kernel's threads, which do a part of the work of libraft's own store, and all
@@ -72,7 +72,7 @@ class Member {
         const auto program =
             std::filesystem::read_symlink("/proc/self/exe").replace_filename("libraft_member");
         words.insert(words.begin(), program);
-        process_ = or_throw(os::ChildProcess::start(
+        process_ = value_of(os::ChildProcess::start(
             {program, words, {}, {{ends[1], STDIN_FILENO}, {ends[1], STDOUT_FILENO}}}));
     }
 

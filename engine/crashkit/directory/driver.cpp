@@ -72,7 +72,7 @@ constexpr uint32_t kJobsMax = 256;
         }
         return !is_stopped && !is_orphan;
     };
-    const auto result = caught<Report>([&] { return run_here(context, subject); });
+    const auto result = caught_any([&] { return run_here(context, subject); });
     if (::getppid() == parent) write_all(caller, "\n" + packed(packed(result)));
     std::fflush(nullptr);
     ::_exit(0);
@@ -135,7 +135,7 @@ Result<Report> run_in_driver(const Places& places, Subject& subject,
 }
 
 void refuse_if(bool is_wrong, const std::string& message) {
-    if (is_wrong) throw Failed(Errc::invalid_argument, message);
+    if (is_wrong) throw_error(Errc::invalid_argument, message);
 }
 
 void check_options(const DirectoryOptions& options) {
@@ -165,7 +165,7 @@ std::string existing_directory(const std::string& path) {
     std::error_code error;
     const fs::path found = fs::canonical(path, error);
     if (error || !fs::is_directory(found, error))
-        throw Failed(Errc::not_found, in_quotes(path) + " is not a directory; create it first");
+        throw_error(Errc::not_found, in_quotes(path) + " is not a directory; create it first");
     return found;
 }
 
@@ -219,8 +219,8 @@ Result<Report> run_checked(const std::string& directory, Subject& subject,
     // A recovery that root starts may change to another user.
     if (::geteuid() == 0) ::chmod(places.work.c_str(), S_IRWXU | S_IXGRP | S_IXOTH);
     explain::remove_violations(pages, ".html");
-    auto report = caught<Report>([&] { return run_in_driver(places, subject, options); });
-    (void)caught<void>([&] { remove_tree(places.work); });
+    auto report = caught_any([&] { return value_of(run_in_driver(places, subject, options)); });
+    (void)caught_any([&] { remove_tree(places.work); });
     return report;
 }
 
@@ -228,7 +228,7 @@ Result<Report> run_checked(const std::string& directory, Subject& subject,
 
 Result<Report> run_subject(const std::string& directory, Subject& subject,
                            const DirectoryOptions& options) {
-    return caught<Report>([&] { return run_checked(directory, subject, options); });
+    return caught_any([&] { return value_of(run_checked(directory, subject, options)); });
 }
 
 }  // namespace cinnabar::crash::directory

@@ -24,10 +24,10 @@ WorkloadRun load_workload(const Context& context) {
     Recording recording = load(path);
     if (recording.root != context.places.directory ||
         recording.store.sector_bytes() != context.options.sector_bytes)
-        throw Failed(Errc::invalid_argument, in_quotes(path) + " was recorded in " +
-                                                 in_quotes(recording.root) + " with sectors of " +
-                                                 std::to_string(recording.store.sector_bytes()) +
-                                                 " bytes; give the same directory and sector size");
+        throw_error(Errc::invalid_argument, in_quotes(path) + " was recorded in " +
+                                                in_quotes(recording.root) + " with sectors of " +
+                                                std::to_string(recording.store.sector_bytes()) +
+                                                " bytes; give the same directory and sector size");
     return {std::move(recording)};
 }
 
@@ -35,9 +35,9 @@ WorkloadRun load_workload(const Context& context) {
 void remark_on_a_clean_search(Context& context, const Recording& recording,
                               const Examined& examined) {
     if (examined.refusals == examined.report.recoveries && !examined.report.stopped)
-        throw Failed(Errc::invalid_argument,
-                     "the recovery command refused every image with exit code 2, so nothing "
-                     "was checked; run it on the directory to see why");
+        throw_error(Errc::invalid_argument,
+                    "the recovery command refused every image with exit code 2, so nothing "
+                    "was checked; run it on the directory to see why");
     if (examined.refusals > 0)
         context.remark("the recovery command refused " +
                        explain::count_text(examined.refusals, "image") +
@@ -68,7 +68,7 @@ Report test_recording(Context& context, const WorkloadRun& run, Subject& subject
     const Recording& recording = run.recording;
     if (const std::string& folder = options.search.image_folder;
         !folder.empty() && !options.uses_recording)
-        if (const auto saved = caught<void>([&] { save(recording, recording_path(folder, 1)); });
+        if (const auto saved = caught_any([&] { save(recording, recording_path(folder, 1)); });
             !saved)
             context.remark("nothing can be replayed: " + saved.error().message);
     Examined examined =
@@ -125,13 +125,12 @@ Report test_workload(Context& context, Subject& subject) {
     report.workload_end = recording.workload_end;
     subject.complete(recording.output, report);
     if (recording.changes.empty() && report.clean() && !report.stopped)
-        throw Failed(
-            Errc::not_found,
-            (report.workload_end.empty() ? "the workload" : report.workload_end + ", and") +
-                " changed nothing in " + in_quotes(recording.root) +
-                (recording.asks_for_io_uring
-                     ? "; it asked for io_uring, which fails here with ENOSYS"
-                     : ""));
+        throw_error(Errc::not_found,
+                    (report.workload_end.empty() ? "the workload" : report.workload_end + ", and") +
+                        " changed nothing in " + in_quotes(recording.root) +
+                        (recording.asks_for_io_uring
+                             ? "; it asked for io_uring, which fails here with ENOSYS"
+                             : ""));
     return report;
 }
 
@@ -146,7 +145,7 @@ std::pair<Recording, FileModel> recording_of(const std::string& image_folder,
             if (replay.workload == checksum_of(recording, model))
                 return {std::move(recording), model};
     }
-    throw Failed(
+    throw_error(
         Errc::invalid_argument,
         "the replay token is from another run than the last one in " + in_quotes(image_folder));
 }
@@ -193,8 +192,8 @@ namespace cinnabar::crash {
 
 Result<void> restore_directory(const std::string& image_folder, std::string_view replay,
                                const std::string& destination) {
-    return directory::caught<void>(
-        [&] { return directory::restore(image_folder, replay, destination); });
+    return caught_any(
+        [&] { return value_of(directory::restore(image_folder, replay, destination)); });
 }
 
 }  // namespace cinnabar::crash

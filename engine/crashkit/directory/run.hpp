@@ -7,7 +7,7 @@
 
 namespace cinnabar::crash::directory {
 
-// Throws Failed.
+// Throws Error.
 Report run_here(Context& context, Subject& subject);
 
 }  // namespace cinnabar::crash::directory

@@ -31,7 +31,7 @@ class Subject {
     virtual bool recovery_reads_output() const = 0;
 
     // Of a recovery that has ended by itself, after the workload had printed `printed`. It may
-    // throw Failed.
+    // throw Error.
     virtual Verdict judge(Ending ending, const std::string& said, std::string_view printed) = 0;
     virtual OutputLine meaning_of(std::string_view line) const = 0;
     // Adds what the workload's whole output says about the workload itself.

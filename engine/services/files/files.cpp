@@ -23,10 +23,8 @@ namespace cinnabar {
 
 namespace {
 
-using services::caught;
 using services::FileView;
 using services::OpenFile;
-using services::value_of;
 
 // The plan is in the staging directory, so the record only ties the outcome to the transaction.
 constexpr uint16_t kFilesRecord = 0x4601;
@@ -61,9 +59,8 @@ class TransactionalFiles::Transactions {
                 try {
                     std::lock_guard guard(state->mutex);
                     if (state->is_closed)
-                        services::throw_error(
-                            Errc::ended,
-                            "transaction " + text_of(tid) + " has begun to commit, or has aborted");
+                        throw_error(Errc::ended, "transaction " + text_of(tid) +
+                                                     " has begun to commit, or has aborted");
                     return use(*state);
                 } catch (const NeedsTurn& needs) {
                     value_of(needs.handler->take_turn(
@@ -253,16 +250,16 @@ void TransactionalFiles::Transactions::open_folder() {
     area_ = folder_->open(name, O_RDONLY | O_DIRECTORY);
     lock_ = services::FileLock::try_take(area_->open("", O_RDONLY));
     if (!lock_)
-        services::throw_error(Errc::locked, in_quotes(path_.native()) +
-                                                " is used by another participant: close that one");
+        throw_error(Errc::locked,
+                    in_quotes(path_.native()) + " is used by another participant: close that one");
     folder_->sync();
 }
 
 void TransactionalFiles::Transactions::require_own_format(bool is_own) const {
     if (!is_own)
-        services::throw_error(Errc::unsupported_version,
-                              "the log's data of participant '" + owner_.name() +
-                                  "' is not that of transactional files: choose another name");
+        throw_error(Errc::unsupported_version,
+                    "the log's data of participant '" + owner_.name() +
+                        "' is not that of transactional files: choose another name");
 }
 
 void TransactionalFiles::Transactions::recover_id(Replay& replay) {
@@ -306,7 +303,7 @@ void TransactionalFiles::Transactions::recover(Replay& replay) {
         else if (is_own || !staging.has_plan())
             staging.discard();
         else
-            services::throw_error(
+            throw_error(
                 Errc::undecided,
                 in_quotes(area_->path() + '/' + name) +
                     " is a prepared transaction of another pool or participant, and may have "

@@ -1,7 +1,7 @@
 #include "services/memory/heap_blocks.hpp"
 
 #include "base/check.hpp"
-#include "services/errors.hpp"
+#include "base/throwing.hpp"
 
 namespace cinnabar::services {
 

@@ -18,7 +18,7 @@ MemoryEdit::~MemoryEdit() {
 template <class Call>
 Result<void> MemoryEdit::run(const Call& call) {
     if (!state_) return fail(Errc::ended, "the edit has finished or failed: begin a new one");
-    Result<void> done = services::caught(call);
+    Result<void> done = caught(call);
     // An interrupted wait has changed nothing, and the call may be repeated.
     if (!done && done.error().code != Errc::cancelled) abandon();
     return done;
@@ -49,23 +49,23 @@ std::span<std::byte> RecoverableMemory::region(size_t index) const {
     return memory_->region(index);
 }
 Result<MemoryEdit> RecoverableMemory::edit(const Tid& tid, Restore restore) {
-    return services::caught([&] { return memory_->edit(tid, restore, false); });
+    return caught([&] { return memory_->edit(tid, restore, false); });
 }
 Result<void> RecoverableMemory::commit_alone(Node& node, const Body& body, Restore restore) {
-    return services::caught([&] { memory_->commit_alone(node, body, restore, false); });
+    return caught([&] { memory_->commit_alone(node, body, restore, false); });
 }
 Result<void> RecoverableMemory::commit_lazily(Node& node, const Body& body, Restore restore) {
-    return services::caught([&] { memory_->commit_alone(node, body, restore, true); });
+    return caught([&] { memory_->commit_alone(node, body, restore, true); });
 }
 Result<void> RecoverableMemory::flush() {
-    return services::caught([&] { memory_->flush(); });
+    return caught([&] { memory_->flush(); });
 }
 Result<void> RecoverableMemory::truncate() {
-    return services::caught([&] { memory_->truncate(); });
+    return caught([&] { memory_->truncate(); });
 }
 
 Result<void> RecoverableMemory::recover(Replay& replay) {
-    return services::caught([&] { memory_->recover(replay); });
+    return caught([&] { memory_->recover(replay); });
 }
 std::optional<Vote> RecoverableMemory::vote(const Question& question) {
     return memory_->vote(question);

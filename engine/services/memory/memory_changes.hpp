@@ -16,7 +16,7 @@
 #include <string_view>
 
 #include "base/byte_buffer.hpp"
-#include "services/errors.hpp"
+#include "base/throwing.hpp"
 
 namespace cinnabar::services {
 

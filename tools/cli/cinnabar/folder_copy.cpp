@@ -49,7 +49,7 @@ void FolderCopy::copy_all() {
 void FolderCopy::copy_exactly(const std::vector<std::string>& names) {
     for (const std::string& name : names) copy_entry(name);
     for (const auto& [id, origin] : origins_)
-        if (!origin.flaw.empty()) services::throw_error(Errc::permission, origin.flaw);
+        if (!origin.flaw.empty()) throw_error(Errc::permission, origin.flaw);
 }
 
 void FolderCopy::copy_top() {
@@ -65,7 +65,7 @@ std::vector<std::string> FolderCopy::changed_originals(
     std::chrono::system_clock::time_point start) const {
     std::set<std::string> changed;
     const auto has_changed = [&](const std::string& path) {
-        const auto now = services::caught([&] { return examine(folder_ / path); });
+        const auto now = caught([&] { return examine(folder_ / path); });
         return !now || !*now || has_changed_since(**now, start);
     };
     for (const auto& [id, origin] : origins_) {
@@ -88,7 +88,7 @@ std::vector<std::string> FolderCopy::changed_originals(
 // An entry that another program removes meanwhile is left out, and is a conflict later.
 void FolderCopy::copy_entry(const std::string& path) {
     if (Interruption::has_come())
-        services::throw_error(Errc::io, "cannot copy the folder: " + Interruption::text());
+        throw_error(Errc::io, "cannot copy the folder: " + Interruption::text());
     const fs::path from = folder_ / path, to = copy_ / path;
     const auto status = examine(from);
     if (!status) return;
@@ -130,8 +130,8 @@ void FolderCopy::finish_entry(const std::string& path, const struct statx& origi
     } else {
         if (::lchown(to.c_str(), original.stx_uid, original.stx_gid) != 0)
             origin.flaw = "cannot keep the owner of " + in_quotes(from.native());
-        if (const auto set = services::caught(
-                [&] { services::set_attributes_at(to, services::attributes_at(from)); });
+        if (const auto set =
+                caught([&] { services::set_attributes_at(to, services::attributes_at(from)); });
             !set)
             origin.flaw = set.error().message;
         const timespec times[] = {{original.stx_atime.tv_sec, original.stx_atime.tv_nsec},

@@ -74,12 +74,12 @@ void LeftoverProcesses::wait() const {
             names += " " + std::to_string(pid) + " " + in_quotes(name);
         if (names.empty()) return;
         if (std::chrono::steady_clock::now() > deadline)
-            services::throw_error(Errc::aborted,
-                                  "the command has left processes running, whose changes would be "
-                                  "lost:" +
-                                      names +
-                                      "; nothing was committed: make it wait for "
-                                      "them, or start them outside cinnabar atomic");
+            throw_error(Errc::aborted,
+                        "the command has left processes running, whose changes would be "
+                        "lost:" +
+                            names +
+                            "; nothing was committed: make it wait for "
+                            "them, or start them outside cinnabar atomic");
         std::this_thread::sleep_for(std::chrono::milliseconds(10));
     }
 }

@@ -53,10 +53,9 @@ class UpperLayer {
             lower =
                 find_lower(lower_parent, is_renamed ? redirect->second : services::last_name(path));
             if (is_renamed && !lower)
-                services::throw_error(Errc::aborted,
-                                      "the directory that the command renamed to '" + path +
-                                          "' was moved outside the private view; nothing was "
-                                          "committed: run the command again");
+                throw_error(Errc::aborted, "the directory that the command renamed to '" + path +
+                                               "' was moved outside the private view; nothing was "
+                                               "committed: run the command again");
         }
         const std::vector<std::string> names = directory.names();
         for (const std::string& name : names)
@@ -72,7 +71,7 @@ class UpperLayer {
         }
         metadata.attributes = of_command(stored, path);
         if (is_moved || metadata.attributes != stored)
-            services::value_of(set_metadata(directory, metadata, path));
+            value_of(set_metadata(directory, metadata, path));
     }
 
     LowerPath find_lower(const LowerPath& parent, const std::string& name) const {
@@ -95,7 +94,7 @@ class UpperLayer {
         services::Metadata metadata = metadata_of(file);
         if (auto own = of_command(metadata.attributes, path); own != metadata.attributes) {
             metadata.attributes = std::move(own);
-            services::value_of(set_metadata(file, metadata, path));
+            value_of(set_metadata(file, metadata, path));
         }
     }
 

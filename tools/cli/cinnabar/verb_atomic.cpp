@@ -152,8 +152,7 @@ struct Atomic {
         using Kind = PrivateView::Kind;
         std::optional<Kind> first;
         if (copy || overlay) first = copy ? Kind::mounted_copy : Kind::overlay;
-        const Result<int> ran =
-            services::caught([&] { return view.run(command, first, json || dry_run); });
+        const Result<int> ran = caught([&] { return view.run(command, first, json || dry_run); });
         if (ran) out["view"] = name_of(view.kind());
         if (const auto changed = view.changed_originals(start); !changed.empty()) {
             if (!ran) say(ran.error().message);

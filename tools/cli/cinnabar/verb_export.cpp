@@ -15,7 +15,7 @@ struct ExportRocksdb {
 
     ExitCode run() const {
         rocks::Exported exported;
-        const Result<void> done = rocks::attempt([&] {
+        const Result<void> done = caught_any([&] {
             exported = rocks::export_database(pool, database,
                                               wal_folder.empty() ? database : wal_folder, salvage);
         });

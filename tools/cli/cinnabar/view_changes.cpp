@@ -67,7 +67,7 @@ class Transfer {
                 ::chmod((result_ / directory.path).c_str(), 0700);
         }
         for (const Entry& entry : moved)
-            services::value_of(files_.move_in(tid_, result_ / entry.path, entry.path));
+            value_of(files_.move_in(tid_, result_ / entry.path, entry.path));
         std::ranges::stable_sort(changes_, {}, &FileChange::path);
         return std::move(changes_);
     }
@@ -91,7 +91,7 @@ class Transfer {
         std::set<std::string> names;
         for (std::string& name : open_entry(result_ / path).names()) names.insert(std::move(name));
         if (is_complete && directory.has_existed)
-            for (std::string& name : services::value_of(files_.list(tid_, path)))
+            for (std::string& name : value_of(files_.list(tid_, path)))
                 names.insert(std::move(name));
         for (const std::string& name : names)
             walk(services::child_path(path, name), is_complete, directory.has_existed);
@@ -110,9 +110,8 @@ class Transfer {
         const FileType type = std::filesystem::symlink_status(result_ / path).type();
         if (type != FileType::regular && type != FileType::directory && type != FileType::symlink) {
             if (old && is_copy_of(path, *now) && is_untouched(*now)) return;
-            services::throw_error(
-                Errc::invalid_argument,
-                "the command left the special file '" + path + "', which cannot be committed");
+            throw_error(Errc::invalid_argument, "the command left the special file '" + path +
+                                                    "', which cannot be committed");
         }
         // A file that another program has removed would look as if the command had added it.
         if (!old && parent_has_existed) require_unchanged(services::parent_path(path));
@@ -120,7 +119,7 @@ class Transfer {
         const Entry entry{path, *now, old.has_value()};
         if (type != FileType::directory) return inodes_[id_of(*now)].push_back(entry);
         if (!old) {
-            services::value_of(files_.make_directory(tid_, path));
+            value_of(files_.make_directory(tid_, path));
             note("added", path, "/");
         }
         walk_directory(entry, is_complete);
@@ -197,7 +196,7 @@ class Transfer {
                 return;
             }
         }
-        services::value_of(files_.copy_metadata(tid_, result_ / path, path));
+        value_of(files_.copy_metadata(tid_, result_ / path, path));
     }
 
     void take_out(const std::string& path) {
@@ -211,11 +210,11 @@ class Transfer {
         is_directory ? require_unchanged(path) : take_out(path);
         if (is_directory) limits_.check_attributes(path);
         if (is_directory)
-            for (const std::string& name : services::value_of(files_.list(tid_, path))) {
+            for (const std::string& name : value_of(files_.list(tid_, path))) {
                 const std::string child = services::child_path(path, name);
-                remove(child, services::value_of(files_.link_status(tid_, child)));
+                remove(child, value_of(files_.link_status(tid_, child)));
             }
-        services::value_of(files_.remove(tid_, path));
+        value_of(files_.remove(tid_, path));
         note("removed", path, is_directory ? "/" : "");
     }
 
@@ -227,7 +226,7 @@ class Transfer {
     std::optional<FileStatus> find(const std::string& path) {
         auto found = files_.link_status(tid_, path);
         if (!found && found.error().code == Errc::not_found) return {};
-        return services::value_of(std::move(found));
+        return value_of(std::move(found));
     }
 
     bool has_changed(const std::string& path) const {
@@ -238,10 +237,10 @@ class Transfer {
     // The transaction has looked the path up before, so it detects any later change itself.
     void require_unchanged(const std::string& path) const {
         if (has_changed(path))
-            services::throw_error(Errc::aborted,
-                                  "'" + (view_.folder() / path).string() +
-                                      "' was changed outside the private view while the command "
-                                      "ran; nothing was committed: run the command again");
+            throw_error(Errc::aborted,
+                        "'" + (view_.folder() / path).string() +
+                            "' was changed outside the private view while the command "
+                            "ran; nothing was committed: run the command again");
     }
 
     const PrivateView& view_;

@@ -119,7 +119,7 @@ class Surveyor {
         }
         if (!S_ISDIR(entry.st_mode)) return;
         is_copyable_ &=
-            services::caught([&] {
+            caught([&] {
                 visit_entries(parent.open(name, O_RDONLY | O_DIRECTORY), path, is_below_foreign);
             }).has_value();
     }

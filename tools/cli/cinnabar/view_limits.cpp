@@ -41,8 +41,7 @@ bool is_within(const fs::path& path, const fs::path& folder) {
 }
 
 void refuse_entry(const std::string& path, const std::string& why) {
-    services::throw_error(Errc::invalid_argument,
-                          "nothing was committed, because '" + path + "' " + why);
+    throw_error(Errc::invalid_argument, "nothing was committed, because '" + path + "' " + why);
 }
 
 std::string some_of(const std::vector<std::string>& paths) {
@@ -88,7 +87,7 @@ void ViewLimits::note_old(const std::string& path) {
     if (old->stx_nlink > 1)
         --linked_.try_emplace(id_of(*old), path, old->stx_nlink).first->second.second;
     if (!S_ISREG(old->stx_mode)) return;
-    const auto file = services::caught([&] { return open_entry(view_.folder() / path); });
+    const auto file = caught([&] { return open_entry(view_.folder() / path); });
     if (!file) return untested_.push_back(path);
     // The command did not see the writer's locks, and a renamed file is committed as a copy.
     if (require_no_writer(*file) == services::Writer::unknown) untested_.push_back(path);
@@ -104,8 +103,7 @@ void ViewLimits::note_old(const std::string& path) {
 
 void ViewLimits::check_attributes(const std::string& path) const {
     if (view_.kind() != PrivateView::Kind::overlay) return;
-    const auto attributes =
-        services::caught([&] { return services::attributes_at(view_.folder() / path); });
+    const auto attributes = caught([&] { return services::attributes_at(view_.folder() / path); });
     for (const auto& [name, value] : attributes.value_or(services::Attributes()))
         if (name.starts_with(view_.overlay_prefix()))
             refuse_entry(path.empty() ? "." : path, "has the attribute " + in_quotes(name) +

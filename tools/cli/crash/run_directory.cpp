@@ -62,8 +62,8 @@ class CommandSubject final : public directory::Subject {
             verdict_on_end(text_of_end(is_signal, ending.number, text), text, !printed.empty(),
                            request_.options.search.recovery_memory_bytes_max);
         if (what.starts_with(kCannotBeRun))
-            throw directory::Failed(Errc::invalid_argument,
-                                    "--recover-cmd '" + request_.recover_command + "': " + what);
+            throw_error(Errc::invalid_argument,
+                        "--recover-cmd '" + request_.recover_command + "': " + what);
         return {crash::ViolationKind::wrong, what};
     }
 

@@ -27,7 +27,7 @@ struct BenchProcesses {
         const bool has_load = !clients.empty() || !etcd.empty();
         if (std::ranges::any_of(links, [](const auto& link) { return link != "grpc"; })) {
             if (postgres.empty() && !has_load) return measure_links(run, options, links);
-            bench::throw_error(
+            throw_error(
                 Errc::invalid_argument,
                 "--link tcp and ucx cannot be combined with --clients, --etcd or --postgres");
         }
@@ -41,7 +41,7 @@ struct BenchProcesses {
 #else
         const char* const why = "this program was built without libpq: install it, and rebuild";
 #endif
-        bench::throw_error(Errc::invalid_argument, why);
+        throw_error(Errc::invalid_argument, why);
     }
 };
 

@@ -144,13 +144,13 @@ void save(const Recording& recording, const std::string& path) {
 Recording load(const std::string& path) {
     std::ifstream file(path, std::ios::binary);
     if (!file)
-        throw Failed(Errc::not_found, "there is no recording at " + in_quotes(path) +
-                                          "; name the image directory of the run that made it");
+        throw_error(Errc::not_found, "there is no recording at " + in_quotes(path) +
+                                         "; name the image directory of the run that made it");
     const auto check = [&](bool is_intact) {
         if (!is_intact)
-            throw Failed(Errc::corrupt, in_quotes(path) +
-                                            " is incomplete or corrupt; run the "
-                                            "test again");
+            throw_error(Errc::corrupt, in_quotes(path) +
+                                           " is incomplete or corrupt; run the "
+                                           "test again");
     };
     const auto read = [&](std::string& bytes) {
         return !file.read(bytes.data(), static_cast<std::streamsize>(bytes.size())).fail();
@@ -161,10 +161,10 @@ Recording load(const std::string& path) {
     check(read(header));
     FieldReader{header}(build, length, checksum);
     if (build != explain::build_of_program())
-        throw Failed(Errc::invalid_argument,
-                     in_quotes(path) +
-                         " was not recorded by this build of the program; use the "
-                         "build that made it, or run the workload again");
+        throw_error(Errc::invalid_argument,
+                    in_quotes(path) +
+                        " was not recorded by this build of the program; use the "
+                        "build that made it, or run the workload again");
     check(length <= std::filesystem::file_size(path));
     std::string description(length, '\0');
     check(read(description) && checksum_of_bytes(description) == checksum);

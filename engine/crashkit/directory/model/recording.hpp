@@ -149,7 +149,7 @@ void move_prints(Recording& recording, const std::vector<uint64_t>& dates);
 // Identifies a recording and the model under which it was searched.
 uint32_t checksum_of(const Recording& recording, FileModel model);
 
-// Only the build that wrote the file reads it. Both functions throw Failed.
+// Only the build that wrote the file reads it. Both functions throw Error.
 void save(const Recording& recording, const std::string& path);
 Recording load(const std::string& path);
 

@@ -60,7 +60,7 @@ class SectorStore {
     ContentId truncated(ContentId content, size_t length) const;
 
     // Reads the range of an open file of `size` bytes, and calls `differs` with each sector that
-    // is not as `expected` says, padded with zeros. It skips holes. Throws Failed.
+    // is not as `expected` says, padded with zeros. It skips holes. Throws Error.
     using Differs = std::function<void(uint64_t number, std::string_view bytes)>;
     void compare(int file, uint64_t size, SectorRange range, std::span<const Sector> expected,
                  const Differs& differs) const;

@@ -413,7 +413,7 @@ class Decoder {
 Filter::Filter(Traced traced) {
     const std::unique_ptr<void, void (*)(void*)> filter(::seccomp_init(SCMP_ACT_ALLOW),
                                                         ::seccomp_release);
-    if (!filter) throw Failed(Errc::io, "the system forbids seccomp filters");
+    if (!filter) throw_error(Errc::io, "the system forbids seccomp filters");
     int result =
         ::seccomp_attr_set(filter.get(), SCMP_FLTATR_ACT_BADARCH, SCMP_ACT_TRACE(kForeignTag));
     for (uint32_t tag = 0; tag < kSignatures.size() && result == 0; ++tag)
@@ -427,8 +427,8 @@ Filter::Filter(Traced traced) {
     const os::Descriptor file(::memfd_create("cinnabar-filter", MFD_CLOEXEC));
     if (result == 0) result = ::seccomp_export_bpf(filter.get(), file.get());
     if (result != 0)
-        throw Failed(Errc::io,
-                     std::string("cannot compile a seccomp filter: ") + std::strerror(-result));
+        throw_error(Errc::io,
+                    std::string("cannot compile a seccomp filter: ") + std::strerror(-result));
     program_.resize(BPF_MAXINSNS);
     const ssize_t bytes =
         ::pread(file.get(), program_.data(), program_.size() * sizeof(sock_filter), 0);

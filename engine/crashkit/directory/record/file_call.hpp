@@ -105,7 +105,7 @@ enum class Traced : uint8_t { workload, recovery };
 // A compiled seccomp filter.
 class Filter {
   public:
-    explicit Filter(Traced traced);  // Throws Failed.
+    explicit Filter(Traced traced);  // Throws Error.
 
     // Installs it in the calling process. Returns 0 or an error number.
     int install() const;

@@ -11,16 +11,16 @@
 
 namespace cinnabar::crash::directory {
 
-// The call is not executed, and returns this error. Throws Failed.
+// The call is not executed, and returns this error. Throws Error.
 void fail_call(pid_t thread, int error);
 
 // Lets a write run. The result must be called when it returns, and makes it return this error with
-// the file position unchanged. It throws Failed.
+// the file position unchanged. It throws Error.
 std::function<void()> fail_after_write(const FileCall& call, int error);
 
 // Makes a write pass only about half of its bytes to the kernel. The result restores the thread's
 // arguments, and must be called when the write returns. It is empty if the write cannot be made
-// shorter. Throws Failed.
+// shorter. Throws Error.
 std::function<void()> shorten_write(const FileCall& call, std::span<const uint64_t, 6> arguments);
 
 }  // namespace cinnabar::crash::directory

@@ -1,5 +1,5 @@
 // The recorded files as the page cache has them. It compares them with the real files, and turns
-// the differences into changes. Its functions throw Failed.
+// the differences into changes. Its functions throw Error.
 #pragma once
 
 #include <cstdint>

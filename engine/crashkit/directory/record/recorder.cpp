@@ -610,11 +610,11 @@ void CallRecorder::check_size() const {
                            recording_.calls.size() * sizeof(Call);
     if (bytes > options_.bytes_max ||
         recording_.changes.size() + recording_.calls.size() >= UINT32_MAX)
-        throw Failed(Errc::invalid_argument,
-                     "the directory and the recording of the workload exceed " +
-                         size_text(options_.bytes_max) +
-                         "; shorten the workload, or raise the limit (--dir-size, bytes_max) if "
-                         "that much memory is free");
+        throw_error(Errc::invalid_argument,
+                    "the directory and the recording of the workload exceed " +
+                        size_text(options_.bytes_max) +
+                        "; shorten the workload, or raise the limit (--dir-size, bytes_max) if "
+                        "that much memory is free");
 }
 
 bool CallRecorder::before_output(const FileCall& call) {

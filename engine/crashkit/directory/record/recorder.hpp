@@ -2,7 +2,7 @@
 // after a call it reads the affected range back from the file, and records the sectors that differ.
 // Stores through a shared mapping are found in the same way, before each crash point and output.
 //
-// Its functions throw NotModelled and Failed.
+// Its functions throw NotModelled and Error.
 #pragma once
 
 #include <cstdint>

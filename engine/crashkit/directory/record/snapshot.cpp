@@ -33,7 +33,7 @@ std::map<std::string, RealEntry> real_entries_of(const std::string& directory) {
         entries[entry.path().filename()] = {status, node_for(entry.path(), status)};
     }
     if (error)
-        throw Failed(Errc::io, "cannot read " + in_quotes(directory) + ": " + error.message());
+        throw_error(Errc::io, "cannot read " + in_quotes(directory) + ": " + error.message());
     return entries;
 }
 
@@ -124,11 +124,10 @@ std::map<Inode, NodeId> read_initial_state(Recording& recording, uint64_t bytes_
             const auto allocated = static_cast<uint64_t>(entry.status.st_blocks) * 512;
             bytes += kBytesPerEntry + std::min(entry.node.size, allocated);
             if (bytes > bytes_max)
-                throw Failed(Errc::invalid_argument,
-                             in_quotes(recording.root) + " holds more than " +
-                                 size_text(bytes_max) +
-                                 "; test a smaller directory, or raise the limit (--dir-size, "
-                                 "bytes_max) if that much memory is free");
+                throw_error(Errc::invalid_argument,
+                            in_quotes(recording.root) + " holds more than " + size_text(bytes_max) +
+                                "; test a smaller directory, or raise the limit (--dir-size, "
+                                "bytes_max) if that much memory is free");
             nodes.push_back(std::move(entry.node));
             paths.push_back(joined(paths[parent], name));
         }

@@ -1,5 +1,5 @@
 // Reads a real directory into a recording, and compares one with a recorded state. Both functions
-// throw Failed.
+// throw Error.
 #pragma once
 
 #include <sys/stat.h>

@@ -82,11 +82,11 @@ class Session {
         theirs = os::Descriptor(-1);
         threads_.insert(first_);
         if (::ptrace(PTRACE_SEIZE, first_, nullptr, kTraceOptions) != 0)
-            throw Failed(Errc::io,
-                         std::string("the system forbids ptrace: ") + std::strerror(errno) +
-                             "; allow it in the container (docker run --cap-add SYS_PTRACE), set "
-                             "kernel.yama.ptrace_scope to 0 or 1, and run without a debugger or "
-                             "strace -f");
+            throw_error(Errc::io,
+                        std::string("the system forbids ptrace: ") + std::strerror(errno) +
+                            "; allow it in the container (docker run --cap-add SYS_PTRACE), set "
+                            "kernel.yama.ptrace_scope to 0 or 1, and run without a debugger or "
+                            "strace -f");
         const int go = 0;
         ::send(child_.get(), &go, sizeof go, MSG_NOSIGNAL);
     }
@@ -281,11 +281,11 @@ class Session {
         if (!kill_all()) {
             std::string numbers;
             for (const pid_t thread : threads_) numbers += " " + std::to_string(thread);
-            throw Failed(Errc::io, "these processes of the test cannot be killed:" + numbers);
+            throw_error(Errc::io, "these processes of the test cannot be killed:" + numbers);
         }
         if (int error = 0; ::recv(child_.get(), &error, sizeof error, MSG_DONTWAIT) > 0)
-            throw Failed(Errc::io, std::string("the system forbids seccomp filters: ") +
-                                       std::strerror(error));
+            throw_error(Errc::io,
+                        std::string("the system forbids seccomp filters: ") + std::strerror(error));
         while (!followed_.empty()) leave(followed_.begin()->first, std::nullopt);
         while (read_output()) {
         }

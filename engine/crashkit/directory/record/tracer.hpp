@@ -91,7 +91,7 @@ class Tracer {
   public:
     Tracer();
 
-    // No process of the job is left when it returns or throws. Throws Failed.
+    // No process of the job is left when it returns or throws. Throws Error.
     Ending run(const Job& job, Observer& observer) const;
     // Waits until all descendants of this process have ended. They have been killed.
     static void reap_descendants();

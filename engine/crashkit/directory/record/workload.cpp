@@ -63,10 +63,10 @@ WorkloadRun record_workload(Context& context, Subject& subject, std::chrono::mil
     };
     CallRecorder recorder(recording, context.options, injection);
     if (context.options.failing_calls.any() && !recorder.can_be_restored())
-        throw Failed(Errc::invalid_argument,
-                     "failing calls need to restore " + in_quotes(recording.root) +
-                         " before each run, but it holds a mount point, a hard link to the "
-                         "outside, or a file of another user or group; test a copy of it");
+        throw_error(Errc::invalid_argument,
+                    "failing calls need to restore " + in_quotes(recording.root) +
+                        " before each run, but it holds a mount point, a hard link to the "
+                        "outside, or a file of another user or group; test a copy of it");
     const os::Descriptor errors(::memfd_create("cinnabar-errors", MFD_CLOEXEC));
     if (::fcntl(errors.get(), F_SETFL, O_APPEND) != 0) throw_system_error("cannot create a file");
     const auto trace = [&](bool is_restart) {

@@ -24,7 +24,7 @@ struct WorkloadRun {
 // It is empty if the workload has ended well.
 std::string text_of_ending(const Ending& ending, std::chrono::milliseconds time_max);
 
-// A recording that the caller has stopped is incomplete. Throws NotModelled and Failed.
+// A recording that the caller has stopped is incomplete. Throws NotModelled and Error.
 WorkloadRun record_workload(Context& context, Subject& subject, std::chrono::milliseconds time_max,
                             const Injection& injection = {});
 

@@ -1,7 +1,7 @@
 // A real directory that is changed from one crash state to the next. It observes the recovery that
 // runs in it, so the next state costs only what differs and what that recovery has changed.
 //
-// Its functions throw Failed.
+// Its functions throw Error.
 #pragma once
 
 #include <map>

@@ -76,14 +76,13 @@ const Recoveries::Outcome& Recoveries::outcome_of(const DirectoryState& state,
     const std::string alone = verdict_on(run_alone(run, state, printed), printed).what;
     const bool shares_address = parallel.found_address_in_use && !run.found_address_in_use;
     if (beside.empty() == alone.empty() && (!shares_address || beside.empty())) return *run.outcome;
-    throw Failed(
-        Errc::invalid_argument,
-        "recoveries collide when they run in parallel: " +
-            (shares_address  ? "one found its port or socket in use"
-             : alone.empty() ? "an image that passes alone failed with " + in_quotes(beside)
-                             : "an image that fails alone has passed") +
-            "; derive their ports and outside files from $CINNABAR_SLOT, raise their time "
-            "limit, or use one job");
+    throw_error(Errc::invalid_argument,
+                "recoveries collide when they run in parallel: " +
+                    (shares_address  ? "one found its port or socket in use"
+                     : alone.empty() ? "an image that passes alone failed with " + in_quotes(beside)
+                                     : "an image that fails alone has passed") +
+                    "; derive their ports and outside files from $CINNABAR_SLOT, raise their time "
+                    "limit, or use one job");
 }
 
 const Recoveries::Outcome& Recoveries::run_alone(Run& run, const DirectoryState& state,

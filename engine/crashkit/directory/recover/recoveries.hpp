@@ -1,7 +1,7 @@
 // Runs the recovery on crash states, once for each distinct state, and judges the results. Each
 // slot has an image and a worker. The process has no other children while it exists.
 //
-// Its functions throw Failed and Stopped.
+// Its functions throw Error and Stopped.
 #pragma once
 
 #include <cstdint>

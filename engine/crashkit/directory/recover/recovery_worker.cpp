@@ -51,8 +51,8 @@ class RecoveryWatch final : public Observer {
     void end(const FileCall& call, std::optional<int64_t> result) override {
         const int64_t error = -result.value_or(0);
         if ((error == ENOSPC || error == EDQUOT) && relative_to(image_, call.path))
-            throw Failed(Errc::io, "there is no space left for the recovery in " +
-                                       in_quotes(image_) + "; choose a larger image directory");
+            throw_error(Errc::io, "there is no space left for the recovery in " +
+                                      in_quotes(image_) + "; choose a larger image directory");
         if (call.verb == Verb::connect && (error == 0 || error == EINPROGRESS))
             recovered.has_connected = true;
         if (error == EADDRINUSE) recovered.found_address_in_use = true;
@@ -73,13 +73,13 @@ class RecoveryWatch final : public Observer {
   private:
     void check_access(const FileCall& call) {
         if (const auto changed = changed_below(call, tested_))
-            throw Failed(
+            throw_error(
                 Errc::invalid_argument,
                 "the recovery was stopped before it changed " + in_quotes(*changed) +
                     " in the tested directory; it must use the path that it is given, and no "
                     "absolute path that is stored in its files");
         if (const auto outside = escape_of(call, recording_.outward_links))
-            throw Failed(
+            throw_error(
                 Errc::invalid_argument,
                 "the recovery was stopped before it changed " + in_quotes(*outside) +
                     " through a link that leads out of the directory; replace the link with "
@@ -107,7 +107,7 @@ void serve(const Context& context, const Recording& recording, Subject& subject,
         const auto recover = [&](int output) {
             return run_recovery(context, subject, slot, *printed, output);
         };
-        driver.send(packed(caught<Recovered>([&] {
+        driver.send(packed(caught_any([&] {
             watch.recovered.ending =
                 context.tracer.run({.body = recover,
                                     .watched = image,
@@ -142,15 +142,15 @@ os::WorkerProcess start_recovery_worker(const Context& context, const Recording&
     auto worker = os::WorkerProcess::start([&](const os::Channel& driver) {
         serve(context, recording, subject, slot, filter, driver);
     });
-    if (!worker) throw Failed(Errc::io, worker.error().message);
+    if (!worker) throw_error(Errc::io, worker.error().message);
     return std::move(*worker);
 }
 
 Recovered receive_recovered(const os::WorkerProcess& worker) {
     const auto reply = worker.channel().receive();
-    if (!reply) throw Failed(Errc::io, "the process that traces the recoveries has died");
+    if (!reply) throw_error(Errc::io, "the process that traces the recoveries has died");
     auto recovered = FieldReader{*reply}.next<Result<Recovered>>();
-    if (!recovered) throw Failed(recovered.error().code, recovered.error().message);
+    if (!recovered) throw_error(recovered.error().code, recovered.error().message);
     return std::move(*recovered);
 }
 

@@ -30,7 +30,7 @@ int run_recovery(const Context& context, Subject& subject, uint32_t slot, std::s
                  int output);
 
 // The worker runs one recovery for each message, which holds the workload's output so far. A
-// recovery is killed with its worker, and the owner reaps it. Both functions throw Failed.
+// recovery is killed with its worker, and the owner reaps it. Both functions throw Error.
 os::WorkerProcess start_recovery_worker(const Context& context, const Recording& recording,
                                         Subject& subject, uint32_t slot);
 Recovered receive_recovered(const os::WorkerProcess& worker);

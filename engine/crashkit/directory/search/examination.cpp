@@ -32,7 +32,7 @@ void add_violations(Context& context, const Examination& examination,
             size_t number = 2;
             while (std::filesystem::exists(recording_path(images, number))) ++number;
             saved =
-                caught<void>([&] { save(examination.recording, recording_path(images, number)); });
+                caught_any([&] { save(examination.recording, recording_path(images, number)); });
         }
         if (saved && !*saved) explain::note(saved->error().message, found.violation);
         const size_t index = context.violations.size();
@@ -73,9 +73,9 @@ Examined examine(Context& context, const Examination& examination) {
             (search.*step)();
             return true;
         } catch (const Stopped&) {
-        } catch (const Failed& failure) {
+        } catch (const Error& failure) {
             if (search.found().empty()) throw;
-            context.remark(remark + failure.what());
+            context.remark(remark + failure.message);
         }
         return false;
     };

@@ -44,7 +44,7 @@ struct Examined {
 // For the sentence on the rounds: "; failing calls: 20 of 24, 3 of them with unfinished rounds".
 std::string text_of_stage(const char* name, uint64_t searched, uint64_t all, uint64_t unfinished);
 
-// Adds what it finds to the context. Throws Failed.
+// Adds what it finds to the context. Throws Error.
 Examined examine(Context& context, const Examination& examination);
 
 }  // namespace cinnabar::crash::directory

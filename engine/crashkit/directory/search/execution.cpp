@@ -142,11 +142,11 @@ void TimelineExecution::settle(size_t pending_max) {
 void TimelineExecution::add_failure(const Pending& image, const Verdict& verdict) {
     if (scope_.checks_recovery && search_.found().empty())
         if (const auto failure = recoveries_.failure_without_a_crash())
-            throw Failed(Errc::invalid_argument,
-                         "there is no verdict, because the recovery fails without a crash, both "
-                         "before and after the workload; run it on a copy of the directory, and "
-                         "correct it. It says: " +
-                             *failure);
+            throw_error(Errc::invalid_argument,
+                        "there is no verdict, because the recovery fails without a crash, both "
+                        "before and after the workload; run it on a copy of the directory, and "
+                        "correct it. It says: " +
+                            *failure);
     CrashPoint point(timeline_, timeline_.crash_points()[image.point]);
     point.select(image.selection);
     const auto explains = [&](const Explanation& known) {

@@ -41,7 +41,7 @@ struct RepairedImage {
     size_t point = 0;
 };
 
-// Its search throws Failed and Stopped.
+// Its search throws Error and Stopped.
 class TimelineExecution final : public Execution {
   public:
     // Everything but the scope outlives it. `options` take the place of the context's.

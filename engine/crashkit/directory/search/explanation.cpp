@@ -114,7 +114,7 @@ Explanation Explainer::explain(size_t index, CrashPoint& point, Verdict verdict,
     for (size_t at = 0; at < survives.size(); ++at)
         if (!survives[at]) explanation.lost_changes.push_back(point.pending()[at]);
     explanation.write_image = [&recording, state = point.state()](const std::string& path) {
-        return caught<void>([&] { DirectoryImage(recording, path).install(state); });
+        return caught_any([&] { DirectoryImage(recording, path).install(state); });
     };
     if (!options_.page_folder.empty()) add_page(timeline_, point, subject_, explanation);
     return explanation;

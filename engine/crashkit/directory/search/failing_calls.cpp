@@ -89,7 +89,7 @@ class FailingRuns {
             (last_miss_.empty() ? "" : " (" + last_miss_ + ")") +
             "; does it depend on time, on its standard input, or on files outside the directory?";
         if (report.failing_runs <= missed_ && context_.violations.empty() && !report.stopped)
-            throw Failed(Errc::invalid_argument, cause);
+            throw_error(Errc::invalid_argument, cause);
         context_.remark(cause);
     }
 
@@ -127,11 +127,11 @@ class FailingRuns {
                         .judge(final_state_of(recording), recording.output)
                         .what;
         if (!wrong.empty())
-            throw Failed(Errc::invalid_argument,
-                         "restarts need a workload that can run twice in its directory, and a "
-                         "recovery that accepts the output of both runs; the second finds "
-                         "CINNABAR_RESTARTED=1. Without any failure: " +
-                             wrong);
+            throw_error(Errc::invalid_argument,
+                        "restarts need a workload that can run twice in its directory, and a "
+                        "recovery that accepts the output of both runs; the second finds "
+                        "CINNABAR_RESTARTED=1. Without any failure: " +
+                            wrong);
     } catch (const Stopped&) {
         is_interrupted_ = true;
     }

@@ -7,7 +7,7 @@
 namespace cinnabar::crash::directory {
 
 // `examined` is the clean result of the first run, and gets the counts. The directory is left as
-// the first run left it. Throws Failed.
+// the first run left it. Throws Error.
 void fail_calls(Context& context, const WorkloadRun& first, Subject& subject, Examined& examined);
 
 }  // namespace cinnabar::crash::directory

@@ -7,7 +7,7 @@
 namespace cinnabar::crash::directory {
 
 // `examined` is the clean result of the workload's recording, and gets what is found. Throws
-// Failed.
+// Error.
 void crash_recoveries(Context& context, const Recording& recording, Subject& subject,
                       Examined& examined);
 
