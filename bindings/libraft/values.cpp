@@ -2,26 +2,18 @@
 
 #include <initializer_list>
 
+#include "base/coding.hpp"
+
 namespace cinnabar::libraft {
 
 namespace {
 
-constexpr size_t kWordBytes = 8;
-
 void add_words(std::string& bytes, std::initializer_list<uint64_t> words) {
-    for (const uint64_t word : words)
-        for (size_t i = 0; i < kWordBytes; ++i) bytes += static_cast<char>(word >> (8 * i));
+    for (const uint64_t word : words) bytes += as_text(fixed_bytes(word));
 }
 
-bool take_words(std::string_view& bytes, std::initializer_list<uint64_t*> words) {
-    if (bytes.size() < kWordBytes * words.size()) return false;
-    for (uint64_t* const word : words) {
-        *word = 0;
-        for (size_t i = 0; i < kWordBytes; ++i)
-            *word |= uint64_t{static_cast<uint8_t>(bytes[i])} << (8 * i);
-        bytes.remove_prefix(kWordBytes);
-    }
-    return true;
+void take_words(ByteReader& in, std::initializer_list<uint64_t*> words) {
+    for (uint64_t* const word : words) *word = in.fixed();
 }
 
 }  // namespace
@@ -44,26 +36,24 @@ std::string encode(const SnapshotInfo& snapshot) {
 }
 
 std::optional<Vote> decode_vote(std::string_view bytes) {
+    ByteReader in(bytes);
     Vote vote;
-    if (!take_words(bytes, {&vote.term, &vote.member}) || !bytes.empty()) return {};
+    take_words(in, {&vote.term, &vote.member});
+    if (!in.has_read_all()) return {};
     return vote;
 }
 
 std::optional<SnapshotInfo> decode_snapshot(std::string_view bytes) {
+    ByteReader in(bytes);
     SnapshotInfo snapshot;
-    uint64_t count = 0;
-    if (!take_words(bytes, {&snapshot.index, &snapshot.term, &snapshot.file_number, &snapshot.bytes,
-                            &snapshot.checksum, &snapshot.configuration_index, &count}))
-        return {};
-    for (; count > 0; --count) {
+    take_words(in, {&snapshot.index, &snapshot.term, &snapshot.file_number, &snapshot.bytes,
+                    &snapshot.checksum, &snapshot.configuration_index});
+    for (uint64_t count = in.fixed(); count > 0 && in.is_right(); --count) {
         Server& server = snapshot.servers.emplace_back();
-        uint64_t length = 0;
-        if (!take_words(bytes, {&server.id, &server.role, &length}) || length > bytes.size())
-            return {};
-        server.address = bytes.substr(0, length);
-        bytes.remove_prefix(length);
+        take_words(in, {&server.id, &server.role});
+        server.address = in.bytes(in.fixed());
     }
-    if (!bytes.empty() || snapshot.index == 0 || snapshot.term == 0) return {};
+    if (!in.has_read_all() || snapshot.index == 0 || snapshot.term == 0) return {};
     return snapshot;
 }
 

@@ -6,9 +6,9 @@
 #include <algorithm>
 #include <bit>
 #include <cstdlib>
-#include <cstring>
 #include <string_view>
 
+#include "base/coding.hpp"
 #include "base/crc32c.hpp"
 #include "markers.hpp"
 
@@ -36,26 +36,14 @@ enum class Tag : uint64_t {
     database_id = 8193,
 };
 
-// Returns 0 if the number is incomplete.
-uint64_t take_varint(std::string_view& bytes) {
-    uint64_t number = 0;
-    for (unsigned shift = 0; shift < 64 && !bytes.empty(); shift += 7) {
-        const auto byte = static_cast<uint8_t>(bytes.front());
-        bytes.remove_prefix(1);
-        number |= uint64_t{byte & 0x7FU} << shift;
-        if (byte < 0x80) return number;
-    }
-    return 0;
-}
-
 uint64_t first_live_in_edit(std::string_view edit) {
-    for (;;) {
-        const Tag tag{take_varint(edit)};
-        const uint64_t value = take_varint(edit);
+    for (ByteReader in(edit);;) {
+        const Tag tag{in.varint()};
+        const uint64_t value = in.varint();
         switch (tag) {
             case Tag::min_log_number_to_keep: return value;
             case Tag::comparator:
-            case Tag::database_id: edit.remove_prefix(std::min(value, edit.size())); break;
+            case Tag::database_id: in.bytes(value); break;
             case Tag::log_number:
             case Tag::next_file_number:
             case Tag::previous_log_number:
@@ -68,15 +56,12 @@ uint64_t first_live_in_edit(std::string_view edit) {
 // Returns nothing at the end of the block, and at a corrupt fragment.
 std::optional<Fragment> take_fragment(std::string_view& block) {
     constexpr uint32_t kMask = 0xA282EAD8;
-    if (block.size() < Fragment::kHeaderBytes) return {};
-    uint32_t stored = 0;
-    uint16_t length = 0;
-    std::memcpy(&stored, block.data(), sizeof stored);
-    std::memcpy(&length, block.data() + sizeof stored, sizeof length);
-    if (block.size() < Fragment::kHeaderBytes + length) return {};
-    const std::string_view checked = block.substr(Fragment::kHeaderBytes - 1, size_t{1} + length);
+    ByteReader in(block);
+    const uint64_t stored = in.fixed(4);
+    const std::string_view checked = in.bytes(1 + in.fixed(2));
+    if (!in.is_right()) return {};
     if (std::rotr(~crc32c(~0U, checked.data(), checked.size()), 15) + kMask != stored) return {};
-    block.remove_prefix(Fragment::kHeaderBytes + length);
+    block = in.rest();
     return Fragment{static_cast<Fragment::Type>(checked.front()), checked.substr(1)};
 }
 

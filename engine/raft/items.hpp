@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/coding.hpp"
 #include "cinnabar/types.hpp"
 
 namespace cinnabar::raft {
@@ -51,9 +52,6 @@ constexpr uint64_t charge_for(uint64_t item_bytes) {
     return (item_bytes + 32 + 63) / 64 * 64;
 }
 
-inline std::string_view as_text(Bytes bytes) {
-    return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
-}
 inline Bytes as_record(std::string_view text) {
     return std::as_bytes(std::span(text));
 }

@@ -17,7 +17,7 @@ void ProtoWriter::grow(size_t more) {
 
 // One byte was left for the length, before the field's bytes at `begin`.
 void ProtoWriter::put_long_length(size_t begin) {
-    const size_t length = size() - begin, further = (std::bit_width(length) - 1) / 7;
+    const size_t length = size() - begin, further = varint_bytes(length) - 1;
     reserve(further);
     std::copy_backward(begin_ + begin, at_, at_ + further);
     put_varint(begin_ + begin - 1, length);
@@ -25,21 +25,16 @@ void ProtoWriter::put_long_length(size_t begin) {
 }
 
 uint64_t ProtoReader::long_varint() {
-    uint64_t value = 0;
-    for (unsigned shift = 0; shift < 64 && at_ != end_; shift += 7) {
-        const auto byte = static_cast<uint8_t>(*at_++);
-        value |= uint64_t{byte & 0x7fU} << shift;
-        if (byte < 0x80) return value;
-    }
-    refuse();
-    return 0;
+    ByteReader in({at_, end_});
+    const uint64_t value = in.varint();
+    at_ = end_ - in.rest().size();
+    require(in.is_right());
+    return value;
 }
 
 uint64_t ProtoReader::fixed(WireType type) {
     if (type != WireType::fixed64 && type != WireType::fixed32) refuse();
-    uint64_t value = 0;
-    take(type == WireType::fixed64 ? 8 : 4).copy(reinterpret_cast<char*>(&value), sizeof value);
-    return value;
+    return type == WireType::fixed64 ? ByteReader(take(8)).fixed(8) : ByteReader(take(4)).fixed(4);
 }
 
 }  // namespace cinnabar::ipc

@@ -3,14 +3,13 @@
 #pragma once
 
 #include <array>
-#include <bit>
 #include <cstdint>
 #include <memory>
 #include <string_view>
 
-namespace cinnabar::ipc {
+#include "base/coding.hpp"
 
-static_assert(std::endian::native == std::endian::little);
+namespace cinnabar::ipc {
 
 enum class WireType : uint8_t { varint = 0, fixed64 = 1, bytes = 2, fixed32 = 5 };
 
@@ -56,9 +55,7 @@ class ProtoWriter {
         reserve(kFieldBytesMax);
         at_ = put_varint(at_, value);
     }
-    void packed_fixed(uint64_t value) {
-        append({reinterpret_cast<const char*>(&value), sizeof value});
-    }
+    void packed_fixed(uint64_t value) { append(as_text(fixed_bytes(value))); }
     // Begins a field whose bytes follow, perhaps outside of this buffer.
     void header(uint8_t field, size_t length) {
         at_ = put_varint(put_key(field, WireType::bytes), length);
@@ -73,8 +70,7 @@ class ProtoWriter {
     static constexpr uint64_t kMoreBit = 0x80;
 
     static char* put_varint(char* at, uint64_t value) {
-        for (; value >= kMoreBit; value >>= 7) *at++ = static_cast<char>(value | kMoreBit);
-        *at++ = static_cast<char>(value);
+        emit_varint(value, [&](char byte) { *at++ = byte; });
         return at;
     }
     char* put_key(uint8_t field, WireType type) {

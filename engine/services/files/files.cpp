@@ -265,7 +265,7 @@ void TransactionalFiles::Transactions::require_own_format(bool is_own) const {
 void TransactionalFiles::Transactions::recover_id(Replay& replay) {
     is_id_logged_ = replay.checkpoint_bytes().has_value();
     if (is_id_logged_) {
-        const std::string_view state = services::as_text(value_of(replay.next_checkpoint_piece()));
+        const std::string_view state = as_text(value_of(replay.next_checkpoint_piece()));
         require_own_format(state.starts_with(services::kPlanMagic));
         id_ = state.substr(services::kPlanMagic.size());
     } else {

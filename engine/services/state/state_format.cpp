@@ -27,17 +27,13 @@ std::optional<Lock> take_lock(std::string_view& in) {
 
 std::optional<std::string_view> take_string(std::string_view& in) {
     constexpr size_t kLengthBytesMax = 9;
-    uint64_t length = 0;
-    for (size_t at = 0; at < in.size() && at < kLengthBytesMax; ++at) {
-        const auto byte = static_cast<unsigned char>(in[at]);
-        length |= uint64_t{byte & 0x7FU} << (7 * at);
-        if (byte >= 0x80) continue;
-        if (length > in.size() - at - 1) break;
-        const std::string_view text = in.substr(at + 1, length);
-        in.remove_prefix(at + 1 + length);
-        return text;
-    }
-    return {};
+    ByteReader reader(in);
+    const uint64_t length = reader.varint();
+    reader.require(in.size() - reader.rest().size() <= kLengthBytesMax);
+    const std::string_view text = reader.bytes(length);
+    if (!reader.is_right()) return {};
+    in = reader.rest();
+    return text;
 }
 
 void put_lock(ByteBuffer& out, const LockView& lock) {
@@ -61,7 +57,7 @@ void put_entry(ByteBuffer& out, const Fields& fields) {
         bytes += 1 + field.size();
         for (size_t length = field.size(); length >= 0x80; length >>= 7) ++bytes;
     }
-    put_length(out, bytes);
+    put_varint(out, bytes);
     put_fields(out, fields);
 }
 

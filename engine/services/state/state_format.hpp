@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "base/byte_buffer.hpp"
+#include "base/coding.hpp"
 #include "base/lock_list.hpp"
 #include "cinnabar/logged_state.hpp"
 
@@ -25,21 +26,10 @@ namespace cinnabar::services {
 inline constexpr uint16_t kStateRecord = 0x5301;
 inline constexpr std::string_view kStateMagic = "cinnabar state 1";
 
-inline std::string_view as_text(Bytes bytes) {
-    return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
-}
 inline Bytes as_bytes(std::string_view text) {
     return std::as_bytes(std::span(text));
 }
 
-inline void put_length(ByteBuffer& out, size_t length) {
-    for (; length >= 0x80; length >>= 7) out += static_cast<char>(length | 0x80);
-    out += static_cast<char>(length);
-}
-inline void put_string(ByteBuffer& out, std::string_view text) {
-    put_length(out, text.size());
-    out += text;
-}
 // Removes a string from the front of `in`. If there is no whole one, `in` stays as it is.
 std::optional<std::string_view> take_string(std::string_view& in);
 

@@ -39,7 +39,7 @@ class LogObserver {
         while (const auto record = must(reader.next())) {
             lsns.push_back(record->lsn);
             size_t offset = 0;
-            while (const auto item = raft::decode(raft::as_text(record->payload), offset)) {
+            while (const auto item = raft::decode(as_text(record->payload), offset)) {
                 coverage_.relocated_entries += item->kind == raft::Item::Kind::relocated_entry;
                 coverage_.removals += item->kind == raft::Item::Kind::removal;
             }

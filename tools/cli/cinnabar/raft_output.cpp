@@ -88,7 +88,7 @@ Result<void> for_each_item(const Record& record,
         return refuse(Errc::unsupported_version, " has the unknown version " +
                                                      std::to_string(record.kind) +
                                                      "; --length-prefixed writes its bytes");
-    const std::string_view bytes = raft::as_text(record.payload);
+    const std::string_view bytes = as_text(record.payload);
     size_t offset = 0;
     while (const auto item = raft::decode(bytes, offset)) visit(*item);
     if (offset == bytes.size()) return {};
@@ -159,7 +159,7 @@ Result<void> put_raft_lines(const Record& record) {
 Result<void> add_raft_items(const Record& record, Json& out) {
     Json items = Json::array();
     Result<void> done = for_each_item(record, [&](const RaftItem& item) {
-        items.push_back(item_json(item, raft::as_text(record.payload)));
+        items.push_back(item_json(item, as_text(record.payload)));
     });
     out["raft_items"] = std::move(items);
     if (!done) out["raft_error"] = name_of(done.error().code);
