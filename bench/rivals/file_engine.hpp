@@ -45,7 +45,7 @@ class FileEngine : public LaneEngine<Worker> {
         if (fd_ >= 0) return {};
         mapping_.unmap();
         fd_ = ::open(file_.path().c_str(), O_RDWR | O_CLOEXEC | flags_);
-        if (fd_ < 0) return fail(errc_of_errno(), errno_text(file_.path()));
+        if (fd_ < 0) return fail(os::code_of(errno), errno_text(file_.path()));
         return {};
     }
     Result<const std::byte*> reopen() override {

@@ -22,21 +22,6 @@ std::string errno_text(const std::string& what) {
     return what + ": " + std::strerror(errno);
 }
 
-Errc errc_of_errno() {
-    switch (errno) {
-        case ENOENT:
-        case ENOTDIR: return Errc::not_found;
-        case EEXIST: return Errc::already_exists;
-        case EACCES:
-        case EPERM:
-        case EROFS: return Errc::permission;
-        case ENOSPC:
-        case EDQUOT:
-        case EFBIG: return Errc::disk_full;
-        default: return Errc::io;
-    }
-}
-
 Result<void> Mapping::create(const std::string& path, uint64_t bytes) {
     if (is_dax_device(path)) {
         offset_ = floor_offset_on_device(bytes);
@@ -46,7 +31,7 @@ Result<void> Mapping::create(const std::string& path, uint64_t bytes) {
     size_t mapped = 0;
     void* at = pmem_map_file(path.c_str(), bytes, PMEM_FILE_CREATE | PMEM_FILE_EXCL, 0600, &mapped,
                              &is_pmem);
-    if (at == nullptr) return fail(errc_of_errno(), path + ": " + pmem_errormsg());
+    if (at == nullptr) return fail(os::code_of(errno), path + ": " + pmem_errormsg());
     data_ = static_cast<std::byte*>(at);
     size_ = mapped;
     is_pmem_ = is_pmem != 0;
@@ -58,7 +43,7 @@ Result<void> Mapping::open(const std::string& path) {
     int is_pmem = 0;
     size_t mapped = 0;
     void* at = pmem_map_file(path.c_str(), 0, 0, 0, &mapped, &is_pmem);
-    if (at == nullptr) return fail(errc_of_errno(), path + ": " + pmem_errormsg());
+    if (at == nullptr) return fail(os::code_of(errno), path + ": " + pmem_errormsg());
     data_ = static_cast<std::byte*>(at);
     size_ = mapped;
     is_pmem_ = is_pmem != 0;
@@ -81,29 +66,22 @@ void prefault(void* begin, uint64_t bytes) {
 }
 
 Result<int> create_written_file(const std::string& path, uint64_t bytes, int flags) {
-    const int fd = ::open(path.c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (fd < 0) return fail(errc_of_errno(), errno_text(path));
+    const auto file = os::File::open(path, O_RDWR | O_CREAT | O_EXCL);
+    if (!file) return fail(file.error());
     // The kernel sizes a page-cache folio by the write that creates it, and later accounts and
     // walks the whole folio for each small write. Writing single pages keeps the folios small.
-    const std::vector<char> zeros(static_cast<size_t>(::sysconf(_SC_PAGESIZE)));
-    bool written = true;
-    for (uint64_t at = 0; written && at < bytes;) {
-        const size_t length = static_cast<size_t>(std::min<uint64_t>(zeros.size(), bytes - at));
-        const ssize_t n = ::pwrite(fd, zeros.data(), length, static_cast<off_t>(at));
-        written = n > 0;
-        if (written) at += static_cast<uint64_t>(n);
-    }
-    if (!written || ::fsync(fd) != 0) {
-        auto error = fail(errc_of_errno(), errno_text(path));
-        ::close(fd);
+    const std::vector<std::byte> zeros(static_cast<size_t>(::sysconf(_SC_PAGESIZE)));
+    Result<void> done;
+    for (uint64_t at = 0; done && at < bytes; at += zeros.size())
+        done = file->write(at, Bytes(zeros).first(std::min(zeros.size(), bytes - at)));
+    if (done) done = file->sync();
+    if (!done) {
         ::unlink(path.c_str());
-        return error;
+        return fail(done.error());
     }
-    if (flags == 0) return fd;
-    ::close(fd);
-    const int reopened = ::open(path.c_str(), O_RDWR | O_CLOEXEC | flags);
-    if (reopened < 0) return fail(errc_of_errno(), errno_text(path));
-    return reopened;
+    os::Descriptor reopened = os::Descriptor::open(path, O_RDWR | flags);
+    if (!reopened.valid()) return os::failed_to("open", path);
+    return reopened.release();
 }
 
 }  // namespace cinnabar::bench

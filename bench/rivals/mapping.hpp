@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <string>
 
-#include "cinnabar/result.hpp"
+#include "os/error.hpp"
 
 namespace cinnabar::bench {
 
@@ -59,6 +59,5 @@ void prefault(void* begin, uint64_t bytes);
 Result<int> create_written_file(const std::string& path, uint64_t bytes, int flags);
 
 std::string errno_text(const std::string& what);
-Errc errc_of_errno();
 
 }  // namespace cinnabar::bench

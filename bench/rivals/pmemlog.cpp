@@ -105,7 +105,7 @@ class PmemlogEngine final : public EngineOf<PmemlogWorker> {
         file_.own(setup.path);
         pool_bytes_ = std::max<uint64_t>(setup.area_bytes, PMEMLOG_MIN_POOL);
         log_.pool = pmemlog_create(setup.path.c_str(), pool_bytes_, 0600);
-        if (log_.pool == nullptr) return fail(errc_of_errno(), pmemlog_errormsg());
+        if (log_.pool == nullptr) return fail(os::code_of(errno), pmemlog_errormsg());
         prefault(log_.pool, pool_bytes_);
         log_.usable_bytes = pmemlog_nbyte(log_.pool);
         const bool lines = is_pmem_file(setup.path);

@@ -85,7 +85,7 @@ class TxEngine final : public LaneEngine<TxWorker> {
         file_.own(setup.path);
         pool_bytes_ = setup.area_bytes + kTxBeside;
         pool_ = pmemobj_create(setup.path.c_str(), kLayout, pool_bytes_, 0600);
-        if (pool_ == nullptr) return fail(errc_of_errno(), pmemobj_errormsg());
+        if (pool_ == nullptr) return fail(os::code_of(errno), pmemobj_errormsg());
         prefault(pool_, pool_bytes_);
         if (auto made = allocate(setup.area_bytes); !made) return fail(made.error());
         area_bytes_ = setup.area_bytes;

@@ -48,13 +48,9 @@ Resolver::Resolver(Node& node, const Names& names, Ledger& ledger, SessionPool& 
 
 Result<void> Resolver::start(std::unique_ptr<Session> session) {
     session_ = std::move(session);
-    try {
-        const os::NoSignals inherited;
-        thread_ = std::thread([this] { run(); });
-    } catch (const std::system_error& error) {
-        return fail(Errc::no_resource, std::string("cannot start a thread: ") + error.what());
-    }
-    return {};
+    return os::start_thread([this] { run(); }).map([this](std::thread started) {
+        thread_ = std::move(started);
+    });
 }
 
 void Resolver::stop() {

@@ -7,16 +7,21 @@
 #include <cerrno>
 #include <utility>
 
+#include "os/durable_file.hpp"
+
 namespace cinnabar::rocks {
 
 namespace {
 
-void check_call(bool has_worked, const std::string& action, const Path& path) {
-    if (has_worked) return;
-    const int number = errno;
-    throw_error(
-        number == ENOSPC || number == EDQUOT ? Errc::disk_full : Errc::io,
-        "cannot " + action + " " + quoted(path) + ": " + std::generic_category().message(number));
+// Other codes would pass for statements about the pool or the database.
+template <class T>
+T or_io_error(Result<T> result) {
+    if (!result && result.error().code != Errc::disk_full) result.error().code = Errc::io;
+    return value_of(std::move(result));
+}
+
+void check_call(bool has_worked, const char* verb, const Path& path) {
+    if (!has_worked) or_io_error<void>(os::failed_to(verb, path));
 }
 
 }  // namespace
@@ -31,36 +36,26 @@ bool is_same(const Path& one, const Path& other) {
 }
 
 std::optional<std::string> read_head(const Path& path) {
-    const os::Descriptor file = os::Descriptor::open(path, O_RDONLY);
-    if (!file.valid() && (errno == ENOENT || errno == ENOTDIR)) return {};
-    check_call(file.valid(), "open", path);
+    const Result<os::File> file = os::File::open(path);
+    if (!file && file.error().code == Errc::not_found) return {};
     std::string head(16 << 10, '\0');
-    const auto length = os::File(file.get(), path).read(0, std::as_writable_bytes(std::span(head)));
-    check_call(length.has_value(), "read", path);
-    head.resize(*length);
+    head.resize(or_io_error(or_io_error(file).read(0, std::as_writable_bytes(std::span(head)))));
     return head;
 }
 
 void replace_file(const Path& path, const Path& like, const std::function<std::string()>& next) {
-    const Path draft = path.native() + ".cinnabar-new";
-    ::unlink(draft.c_str());
-    Result<void> done = caught_any([&] {
-        const os::Descriptor made = os::Descriptor::open(draft, O_WRONLY | O_CREAT | O_EXCL, 0666);
-        check_call(made.valid(), "create", draft);
-        const os::File file(made.get(), draft);
+    const auto write = [&](const os::File& file) {
         if (const auto model = os::status_of(like)) {
-            os::change_owner(made.get(), model->st_uid, model->st_gid);
-            ::fchmod(made.get(), model->st_mode & 0666);
+            os::change_owner(file.descriptor(), model->st_uid, model->st_gid);
+            ::fchmod(file.descriptor(), model->st_mode & 0666);
         }
+        Result<void> done;
         uint64_t offset = 0;
-        for (std::string piece; !(piece = next()).empty(); offset += piece.size())
-            value_of(file.write(offset, std::as_bytes(std::span(piece))));
-        check_call(::fsync(made.get()) == 0, "write", draft);
-        check_call(std::rename(draft.c_str(), path.c_str()) == 0, "replace", path);
-    });
-    if (!done) ::unlink(draft.c_str());
-    value_of(std::move(done));
-    sync_folder(folder_of(path));
+        for (std::string piece; done && !(piece = next()).empty(); offset += piece.size())
+            done = file.write(offset, std::as_bytes(std::span(piece)));
+        return done;
+    };
+    or_io_error(os::replace_file(path, path.native() + ".cinnabar-new", 0666, write));
 }
 
 void replace_file(const Path& path, const Path& like, std::string content) {
@@ -68,16 +63,12 @@ void replace_file(const Path& path, const Path& like, std::string content) {
 }
 
 void sync_folder(const Path& path) {
-    const os::Descriptor folder = os::Descriptor::open(path, O_RDONLY);
-    check_call(folder.valid() && ::fsync(folder.get()) == 0, "sync", path);
+    or_io_error(os::sync_directory(path));
 }
 
 void sync_name_of_folder(const Path& path) {
-    const Path parent = path / "..";
-    const os::Descriptor folder = os::Descriptor::open(parent, O_RDONLY);
-    check_call(folder.valid() ? ::fsync(folder.get()) == 0 || errno == EINVAL || errno == EROFS
-                              : errno == EACCES || errno == EPERM,
-               "sync", parent);
+    const Result<void> synced = os::sync_directory(path / "..");
+    if (!synced && synced.error().code != Errc::permission) or_io_error(synced);
 }
 
 os::Descriptor lock_database(const Path& folder) {

@@ -46,7 +46,7 @@ NodeRegions::NodeRegions(Node* node) {
         }
     for (const auto& [row, memory] : memories) {
         held_.push_back(std::make_unique<services::HeldRegions>(*memory));
-        for (const services::OpenFile* open : held_.back()->files()) {
+        for (const os::OpenFile* open : held_.back()->files()) {
             const os::File& file = files_.emplace_back(open->descriptor(), open->path());
             entries_.push_back({row, file.size(), file.path()});
         }

@@ -21,11 +21,10 @@ constexpr size_t kMore = 10;
 Threads::Threads() {
     OnMemoryShortage::prepare();
     ProgramSignals::note_first_mask();
-    const os::NoSignals inherited;
     std::unique_lock lock(mutex_);
     threads_.start([this] { work(); });
     try {
-        clock_ = std::thread([this] { watch_clock(); });
+        clock_ = os::new_thread([this] { watch_clock(); });
     } catch (...) {
         is_closing_ = true;
         lock.unlock();

@@ -1,6 +1,6 @@
 cinnabar_room(os
     SOURCES abort_notice.cpp bus_error.cpp child_process.cpp dax.cpp durable_file.cpp error.cpp
-            extents.cpp file.cpp file_system.cpp fork_cleanup.cpp mapping.cpp reload.cpp
-            stale_blocks.cpp thread.cpp trial.cpp worker_process.cpp
+            extents.cpp file.cpp file_lock.cpp file_system.cpp folder.cpp fork_cleanup.cpp
+            mapping.cpp reload.cpp stale_blocks.cpp thread.cpp trial.cpp worker_process.cpp
     USES base
     LIBRARIES Threads::Threads)

@@ -125,19 +125,27 @@ Result<void> sync_directory(const path& directory) {
 }
 
 Result<void> replace_file(const std::filesystem::path& path, const std::filesystem::path& temporary,
-                          std::initializer_list<Bytes> parts, const std::optional<Owner>& owner) {
+                          mode_t mode, const std::function<Result<void>(const File&)>& write) {
     ::unlink(temporary.c_str());
-    const Descriptor opened = Descriptor::open(temporary, O_WRONLY | O_CREAT | O_EXCL);
+    const Descriptor opened = Descriptor::open(temporary, O_WRONLY | O_CREAT | O_EXCL, mode);
     if (!opened.valid()) return failed_to("write", path);
     const TemporaryFile unfinished{temporary};
-    const File file(opened.get(), path);  // Errors name the file that the caller knows.
-    give_to(owner, file);
-    uint64_t offset = 0;
-    for (const Bytes& part : parts) {
-        if (auto done = file.write(offset, part); !done) return done;
-        offset += part.size();
-    }
+    // Errors name the file that the caller knows.
+    if (auto done = write({opened.get(), path}); !done) return done;
     return rename_durably({opened.get(), temporary}, path, true);
+}
+
+Result<void> replace_file(const std::filesystem::path& path, const std::filesystem::path& temporary,
+                          std::initializer_list<Bytes> parts, const std::optional<Owner>& owner) {
+    return replace_file(path, temporary, 0600, [&](const File& file) -> Result<void> {
+        give_to(owner, file);
+        uint64_t offset = 0;
+        for (const Bytes& part : parts) {
+            if (auto done = file.write(offset, part); !done) return done;
+            offset += part.size();
+        }
+        return {};
+    });
 }
 
 Result<void> create_file(const std::filesystem::path& path,

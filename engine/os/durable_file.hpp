@@ -21,6 +21,9 @@ Result<void> sync_directory(const std::filesystem::path& directory);
 
 // Writes the file as `temporary`, which is in the same directory, and then replaces `path`.
 Result<void> replace_file(const std::filesystem::path& path, const std::filesystem::path& temporary,
+                          mode_t mode, const std::function<Result<void>(const File&)>& write);
+// The same for a file that only its owner may read.
+Result<void> replace_file(const std::filesystem::path& path, const std::filesystem::path& temporary,
                           std::initializer_list<Bytes> parts, const std::optional<Owner>& owner);
 
 // Creates a file that will be mapped. `write` makes it under the name that it is given,

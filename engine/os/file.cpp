@@ -31,6 +31,30 @@ Descriptor Descriptor::duplicate() const {
     return Descriptor(::fcntl(number_, F_DUPFD_CLOEXEC, STDERR_FILENO + 1));
 }
 
+ssize_t read_at(int descriptor, uint64_t offset, std::span<std::byte> to) {
+    size_t done = 0;
+    for (ssize_t count = 1; count != 0 && done < to.size(); done += static_cast<size_t>(count)) {
+        count = TEMP_FAILURE_RETRY(
+            ::pread(descriptor, &to[done], to.size() - done, static_cast<off_t>(offset + done)));
+        if (count < 0) return -1;
+    }
+    return static_cast<ssize_t>(done);
+}
+
+ssize_t write_at(int descriptor, uint64_t offset, Bytes bytes) {
+    if (!is_allowed_size(offset + bytes.size())) {
+        errno = EFBIG;
+        return -1;
+    }
+    for (size_t done = 0; done < bytes.size();) {
+        const ssize_t count = TEMP_FAILURE_RETRY(::pwrite(
+            descriptor, &bytes[done], bytes.size() - done, static_cast<off_t>(offset + done)));
+        if (count < 0) return -1;
+        done += static_cast<size_t>(count);
+    }
+    return std::ssize(bytes);
+}
+
 Result<File> File::open(const std::filesystem::path& path, int flags) {
     Descriptor opened = Descriptor::open(path, flags);
     if (!opened.valid()) return failed_to((flags & O_EXCL) != 0 ? "create" : "open", path);
@@ -70,27 +94,15 @@ uint64_t File::identity() const {
 }
 
 Result<size_t> File::read(uint64_t offset, std::span<std::byte> to) const {
-    size_t done = 0;
-    for (ssize_t count = 1; count != 0 && done < to.size(); done += static_cast<size_t>(count)) {
-        count = TEMP_FAILURE_RETRY(
-            ::pread(descriptor_, &to[done], to.size() - done, static_cast<off_t>(offset + done)));
-        if (count >= 0) continue;
-        const int number = errno;
-        if (const auto device = dax_device_of(status())) return device->read(*this, offset, to);
-        return failed_to("read", path_, number);
-    }
-    return done;
+    if (const ssize_t count = read_at(descriptor_, offset, to); count >= 0)
+        return static_cast<size_t>(count);
+    const int number = errno;
+    if (const auto device = dax_device_of(status())) return device->read(*this, offset, to);
+    return failed_to("read", path_, number);
 }
 
 Result<void> File::write(uint64_t offset, Bytes bytes) const {
-    if (!is_allowed_size(offset + bytes.size())) return failed_to("write", path_, EFBIG);
-    for (size_t done = 0; done < bytes.size();) {
-        const ssize_t count = TEMP_FAILURE_RETRY(::pwrite(
-            descriptor_, &bytes[done], bytes.size() - done, static_cast<off_t>(offset + done)));
-        if (count < 0) return failed_to("write", path_);
-        done += static_cast<size_t>(count);
-    }
-    return {};
+    return write_at(descriptor_, offset, bytes) < 0 ? failed_to("write", path_) : Result<void>();
 }
 
 // A write that is short, or that the system does not know, is repeated the ordinary way.

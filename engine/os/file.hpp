@@ -43,6 +43,11 @@ class Descriptor {
     int number_;
 };
 
+// These two continue after a signal and after a short transfer. They return the number of bytes, or
+// -1 and set errno. A read is short only at the end of the file. A write raises no SIGXFSZ.
+ssize_t read_at(int descriptor, uint64_t offset, std::span<std::byte> to);
+ssize_t write_at(int descriptor, uint64_t offset, Bytes bytes);
+
 // Copies share the descriptor. Any thread may use them.
 class File {
   public:

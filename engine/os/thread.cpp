@@ -1,6 +1,8 @@
 #include "os/thread.hpp"
 
 #include <algorithm>
+#include <atomic>
+#include <exception>
 #include <utility>
 
 #include "base/program_signals.hpp"
@@ -14,9 +16,33 @@ NoSignals::NoSignals() {
 }
 
 Result<std::thread> start_thread(std::function<void()> body) {
-    const NoSignals inherited;
     return catch_refusal("start a thread",
-                         [&]() -> Result<std::thread> { return std::thread(std::move(body)); });
+                         [&]() -> Result<std::thread> { return new_thread(std::move(body)); });
+}
+
+void run_on_threads(size_t threads, size_t count, const std::function<void(size_t)>& piece) {
+    std::atomic<size_t> next = 0;
+    std::atomic_flag has_failed;
+    std::exception_ptr failure;
+    const auto work = [&] {
+        try {
+            for (size_t i = next++; i < count; i = next++) piece(i);
+        } catch (...) {
+            if (!has_failed.test_and_set()) failure = std::current_exception();
+        }
+    };
+    std::vector<std::thread> helpers;
+    try {
+        while (helpers.size() + 1 < std::min(threads, count)) {
+            const NoSignals inherited;
+            helpers.emplace_back(work);
+        }
+    } catch (const std::exception&) {
+        // The system has no further thread, so the others do its share.
+    }
+    work();
+    for (std::thread& helper : helpers) helper.join();
+    if (failure) std::rethrow_exception(failure);
 }
 
 void ThreadSet::start(std::function<void()> body) {

@@ -27,8 +27,19 @@ class NoSignals {
     sigset_t before_ = {};
 };
 
-// The program's signals are not delivered to the new thread. Errors: no_resource, no_memory.
+// The program's signals are not delivered to the new thread. It throws as std::thread does.
+template <class Body>
+std::thread new_thread(Body body) {
+    const NoSignals inherited;
+    return std::thread(std::move(body));
+}
+// The same without exceptions. Errors: no_resource, no_memory.
 Result<std::thread> start_thread(std::function<void()> body);
+
+// Calls `piece` with each number below `count`, in up to so many threads. The caller is one of
+// them, and the others have ended at return. If a piece throws, later ones may be left out, and the
+// caller gets the exception.
+void run_on_threads(size_t threads, size_t count, const std::function<void(size_t)>& piece);
 
 // A thread that a burst of work has started ends after it has been idle for so long.
 inline constexpr std::chrono::milliseconds kSpareThreadTime{2000};

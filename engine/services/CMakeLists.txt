@@ -1,6 +1,6 @@
 # Ready-made participants. Of the node, they use only the public headers.
 cinnabar_room(services
-    SOURCES retry.cpp file_lock.cpp folder.cpp
+    SOURCES retry.cpp
             locks/locks.cpp locks/lock_manager.cpp locks/lock_queue.cpp
             state/logged_state.cpp state/pending_writes.cpp state/space_queue.cpp
             state/state_format.cpp

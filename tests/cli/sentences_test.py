@@ -65,7 +65,8 @@ class Sentences(ProgramTest):
                               stdout=subprocess.PIPE, stderr=subprocess.PIPE, timeout=TIMEOUT_S,
                               env=environment)
         self.assertEqual(done.returncode, IO, done.stderr)
-        said = re.search(rb"record (\d+) of .*, may or may not be in the log: msync", done.stderr)
+        said = re.search(rb"record (\d+) of .*, may or may not be in the log: cannot msync",
+                         done.stderr)
         self.assertTrue(said, done.stderr)
         number = int(said.group(1))
         self.assertIn(len(self.dump().splitlines()), (number - 1, number))

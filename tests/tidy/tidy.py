@@ -37,14 +37,20 @@ ONLY_IN = (
     (r"\b(msync|fsync|fdatasync)\s*\(",
      ("engine/medium", "engine/os", "engine/crashkit/crash", "bench", "tests", "tools",
       "bindings/examples/file_server_upgrade.hpp", "bindings/pmemlog/byte_log.cpp",
-      "bindings/pmemlog/prepared_file.cpp", "engine/services/folder.cpp",
-      "bindings/rocksdb/plain_files.cpp"),
+      "bindings/pmemlog/prepared_file.cpp"),
      "pages are written back by engine/medium and engine/os; the interposer has its own msync"),
     # The crash tester runs the program's processes, and interposes these calls in them.
     (r"(?<![\w>])::(open|openat|creat|v?fork|_Fork)\s*\(|\b(fopen|ofstream|fstream(?!>))\b",
      ("engine/os", "engine/crashkit", "engine/verify", "bindings/examples", "bench", "tests",
       "tools"),
      "a library opens files and starts processes through engine/os"),
+    # The scheduler's threads are those of the program under test. The check of headroom ends its
+    # threads at once, and blocks their signals itself.
+    (r"\bstd::thread(\s+\w+)?[({](?![)}])|<std::thread>\s+\w+;|\bstd::(jthread|async)\b"
+     r"|\bpthread_create\s*\(",
+     ("engine/os", "engine/crashkit/sim/scheduler.cpp", "engine/ipc/headroom.cpp",
+      "bindings/examples", "bench", "tests", "tools"),
+     "a library starts threads through engine/os, so that they take no signals"),
     (r"\b(memset|memmove|bzero)\s*\(",
      ("engine/base", "engine/format", "engine/medium", "engine/pool", "engine/crashkit/sim",
       "engine/crashkit/crash", "engine/verify/log", "bench", "tests", "tools"),

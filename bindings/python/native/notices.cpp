@@ -26,8 +26,7 @@ class Notices {
         const std::lock_guard lock(mutex_);
         if (is_closed_ || texts_.size() >= kNoticesMax) return;
         texts_.emplace_back(text);
-        const os::NoSignals inherited;
-        if (!is_running_) std::thread([this] { log_all(); }).detach();
+        if (!is_running_) os::new_thread([this] { log_all(); }).detach();
         is_running_ = true;
     }
 

@@ -57,7 +57,7 @@ Result<void> RegisterDriver::open(node::Manager& manager, bool is_restored, Forw
     }
     replaces_pool_ = false;
     register_id_ = registration_.register_id;
-    thread_ = std::thread([this] { run(); });
+    thread_ = os::new_thread([this] { run(); });
     return {};
 }
 

@@ -121,10 +121,9 @@ class DirectLink::Parts {
     Dispatcher& dispatcher() { return dispatcher_; }
 
     Result<void> start() {
-        const os::NoSignals inherited;
         check_connections();
         return dispatcher_.start().map([this] {
-            thread_ = std::thread([this] {
+            thread_ = os::new_thread([this] {
                 const OnMemoryShortage waits(OnMemoryShortage::wait);
                 context_.run();
             });
@@ -261,7 +260,7 @@ class DirectLink::Parts {
         entry->second.push_back(connection);
         if (!is_new) return;
         const auto started = catch_refusal("resolve a name", [&] {
-            std::thread([this, lifetime = lifetime_, address] {
+            os::new_thread([this, lifetime = lifetime_, address] {
                 const OnMemoryShortage waits(OnMemoryShortage::wait);
                 const Result<Endpoints> found = look_up(address);
                 const std::lock_guard lock(lifetime->mutex);

@@ -63,9 +63,8 @@ Result<std::unique_ptr<CertificateWatcher>> CertificateWatcher::start(Certificat
     if (auto loaded = watcher->reload(); !loaded) return fail(std::move(loaded.error()));
     std::promise<std::string> promised_task;
     std::future<std::string> named_task = promised_task.get_future();
-    const os::NoSignals inherited;
     watcher->thread_ =
-        std::thread([self = watcher.get(), task = std::move(promised_task)]() mutable {
+        os::new_thread([self = watcher.get(), task = std::move(promised_task)]() mutable {
             std::error_code ignored;
             task.set_value(std::filesystem::read_symlink("/proc/thread-self", ignored).string());
             self->watch();

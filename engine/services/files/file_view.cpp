@@ -41,12 +41,12 @@ FileStatus status_of(const struct statx& file) {
 }
 
 KeyRange key_of(const std::string& path) {
-    return parent_path(path) + '\0' + last_name(path);
+    return os::parent_path(path) + '\0' + os::last_name(path);
 }
 
 }  // namespace
 
-FileView::FileView(const OpenFile& folder, Staging& staging, TakeLock take_lock)
+FileView::FileView(const os::OpenFile& folder, Staging& staging, TakeLock take_lock)
     : originals_(folder), staging_(staging), take_lock_(std::move(take_lock)) {
     entries_.push_back({status_of(folder.status().value())});
 }
@@ -55,12 +55,12 @@ FileView::FileView(const OpenFile& folder, Staging& staging, TakeLock take_lock)
 
 FileView::Place FileView::child(const Place& directory, const std::string& name, LockMode mode) {
     Entry& parent = *directory.entry;
-    std::string path = child_path(directory.path, name);
+    std::string path = os::child_path(directory.path, name);
     if (path == TransactionalFiles::kStagingName) throw_invalid(path, "is reserved");
     take_lock_({key_of(path), mode});
     auto known = parent.children.find(name);
     if (known == parent.children.end()) {
-        const std::string origin = child_path(parent.origin, name);
+        const std::string origin = os::child_path(parent.origin, name);
         const auto found = parent.number == 0 ? originals_.look_up(origin) : std::nullopt;
         Entry* entry = nullptr;
         if (found) {
@@ -157,7 +157,7 @@ std::vector<std::string> FileView::list(std::string_view path) {
 std::string FileView::read(std::string_view path, uint64_t offset, uint64_t length, LockMode mode) {
     const Entry& entry = *resolve_file(path, mode).entry;
     if (entry.number != 0) return open_staged(entry, O_RDONLY).read(offset, length);
-    const OpenFile file = originals_.open(entry.origin);
+    const os::OpenFile file = originals_.open(entry.origin);
     std::string bytes = file.read(offset, length);
     originals_.verify(entry.origin, file);
     return bytes;
@@ -175,22 +175,22 @@ void FileView::require_changeable(const Place& place) {
 }
 
 void FileView::put(const Place& place, Entry* entry) {
-    place.parent->children[last_name(place.path)] = entry;
+    place.parent->children[os::last_name(place.path)] = entry;
 }
 
-OpenFile FileView::open_staged(const Entry& entry, int flags) {
+os::OpenFile FileView::open_staged(const Entry& entry, int flags) {
     return staging_.directory().open(std::to_string(entry.number), flags);
 }
 
 void FileView::write_staged(const Entry& entry, int flags, uint64_t offset,
                             std::string_view bytes) {
-    const OpenFile staging = staging_.directory();
-    const OpenFile file = staging.open(std::to_string(entry.number), O_WRONLY | flags);
+    const os::OpenFile staging = staging_.directory();
+    const os::OpenFile file = staging.open(std::to_string(entry.number), O_WRONLY | flags);
     file.write(offset, bytes);
     unsynced_.add(staging, entry.number);
 }
 
-FileView::Entry& FileView::adopt_staged(const OpenFile& staging, uint64_t number) {
+FileView::Entry& FileView::adopt_staged(const os::OpenFile& staging, uint64_t number) {
     const struct statx staged = staging.status(std::to_string(number)).value();
     return entries_.emplace_back(Entry{status_of(staged), number});
 }
@@ -204,8 +204,8 @@ Metadata FileView::metadata_in_view(const Entry& entry) {
 }
 
 // Makes the staging directory pass on the group, the ACL and the flags that `parent` would.
-OpenFile FileView::staging_like(const Entry& parent) {
-    OpenFile staging = staging_.directory();
+os::OpenFile FileView::staging_like(const Entry& parent) {
+    os::OpenFile staging = staging_.directory();
     Metadata model = metadata_in_view(parent), wanted = metadata_of(staging);
     wanted.omit_times();
     wanted.flags = model.flags;
@@ -217,7 +217,7 @@ OpenFile FileView::staging_like(const Entry& parent) {
     return staging;
 }
 
-OpenFile FileView::stage_file(const OpenFile& staging) {
+os::OpenFile FileView::stage_file(const os::OpenFile& staging) {
     return staging.open(std::to_string(++last_number_), O_WRONLY | O_CREAT | O_EXCL);
 }
 
@@ -227,7 +227,7 @@ FileView::Entry& FileView::stage_replacement(const Place& place, bool keeps_cont
     require_changeable(place);
     const Entry& old = *place.entry;
     if (!old.is_mode_changed) originals_.require_access(old.origin, W_OK);
-    const OpenFile original = originals_.open(old.origin);
+    const os::OpenFile original = originals_.open(old.origin);
     if (original.status().value().stx_nlink > 1)
         throw_invalid(place.path,
                       "has other hard links, which would keep the old content: if that is meant, "
@@ -236,7 +236,7 @@ FileView::Entry& FileView::stage_replacement(const Place& place, bool keeps_cont
     kept.omit_times();
     kept.mode = (old.status.mode & 0777) | 0600;
     kept.attributes.erase(kCapabilities);
-    const OpenFile staging = staging_.directory(), file = stage_file(staging);
+    const os::OpenFile staging = staging_.directory(), file = stage_file(staging);
     value_of(set_metadata(file, kept, place.path));
     if (keeps_content) {
         copy_with_holes(original, file);
@@ -256,7 +256,7 @@ void FileView::write(std::string_view path, std::string_view content, bool must_
         throw_invalid(path, "is not a regular file");
     if (place.entry == nullptr) {
         require_changeable(place);
-        const OpenFile staging = staging_like(*place.parent), file = stage_file(staging);
+        const os::OpenFile staging = staging_like(*place.parent), file = stage_file(staging);
         file.write(0, content);
         unsynced_.add(staging, last_number_);
         return put(place, &adopt_staged(staging, last_number_));
@@ -285,7 +285,7 @@ FileView::Place FileView::resolve_replaced(std::string_view path) {
 }
 
 // Without its ACL, the source's mode would give the rights of the ACL's mask to the group.
-void FileView::copy_in(const OpenFile& source, std::string_view path) {
+void FileView::copy_in(const os::OpenFile& source, std::string_view path) {
     if (!S_ISREG(source.status().value().stx_mode))
         throw_invalid(source.path(), "is not a regular file");
     const Place place = resolve_replaced(path);
@@ -293,7 +293,7 @@ void FileView::copy_in(const OpenFile& source, std::string_view path) {
     const uint32_t added = ~wanted.mode & 0600;
     wanted.mode |= added;
     wanted.attributes.erase("security.selinux");
-    const OpenFile staging = staging_.directory(), file = stage_file(staging);
+    const os::OpenFile staging = staging_.directory(), file = stage_file(staging);
     copy_with_holes(source, file);
     if (auto set = set_metadata(file, wanted, path);
         !set &&
@@ -312,15 +312,15 @@ void FileView::copy_in(const OpenFile& source, std::string_view path) {
 void FileView::move_in(const std::string& source, std::string_view path) {
     const Place place = resolve_replaced(path);
     struct stat status = {};
-    checked(::lstat(source.c_str(), &status), "look up", source);
+    os::checked(::lstat(source.c_str(), &status), "look up", source);
     if (!S_ISREG(status.st_mode) && !S_ISLNK(status.st_mode))
         throw_invalid(source, "is neither a regular file nor a symbolic link");
     std::error_code no_link;
     const std::string target = std::filesystem::read_symlink(source, no_link);
-    const OpenFile staging = staging_.directory();
-    checked(::renameat(AT_FDCWD, source.c_str(), staging.descriptor(),
-                       std::to_string(++last_number_).c_str()),
-            "move", source);
+    const os::OpenFile staging = staging_.directory();
+    os::checked(::renameat(AT_FDCWD, source.c_str(), staging.descriptor(),
+                           std::to_string(++last_number_).c_str()),
+                "move", source);
     Entry& entry = adopt_staged(staging, last_number_);
     entry.is_moved_in = true;
     entry.status.target = target;
@@ -328,7 +328,7 @@ void FileView::move_in(const std::string& source, std::string_view path) {
 }
 
 // A commit cannot be refused, so the change is tried on an empty entry of the staging directory.
-void FileView::copy_metadata(const OpenFile& source, std::string_view path) {
+void FileView::copy_metadata(const os::OpenFile& source, std::string_view path) {
     Entry& entry =
         path.empty() ? entries_.front() : *resolve_existing(path, false, LockMode::exclusive).entry;
     if (entry.status.type != status_of(source.status().value()).type ||
@@ -342,11 +342,12 @@ void FileView::copy_metadata(const OpenFile& source, std::string_view path) {
     if (const Metadata now = metadata_in_view(entry); !now.equals_but_for_times(wanted)) {
         if (path.empty())
             throw_invalid(".", "is the folder itself, of which only times can change");
-        const OpenFile staging = staging_.directory();
+        const os::OpenFile staging = staging_.directory();
         const std::string name = std::to_string(++last_number_);
         if (entry.is_directory())
-            checked(::mkdirat(staging.descriptor(), name.c_str(), 0700), "create", path);
-        const OpenFile trial = staging.open(name, O_RDONLY | (entry.is_directory() ? 0 : O_CREAT));
+            os::checked(::mkdirat(staging.descriptor(), name.c_str(), 0700), "create", path);
+        const os::OpenFile trial =
+            staging.open(name, O_RDONLY | (entry.is_directory() ? 0 : O_CREAT));
         (void)set_metadata(trial, now, path);
         value_of(set_metadata(trial, wanted, path));
     }
@@ -357,9 +358,9 @@ void FileView::copy_metadata(const OpenFile& source, std::string_view path) {
 
 void FileView::make_directory(std::string_view path) {
     const Place place = resolve_new(path);
-    const OpenFile staging = staging_like(*place.parent);
-    checked(::mkdirat(staging.descriptor(), std::to_string(++last_number_).c_str(), 0777), "create",
-            path);
+    const os::OpenFile staging = staging_like(*place.parent);
+    os::checked(::mkdirat(staging.descriptor(), std::to_string(++last_number_).c_str(), 0777),
+                "create", path);
     put(place, &adopt_staged(staging, last_number_));
 }
 
@@ -367,10 +368,10 @@ void FileView::make_symlink(std::string_view target, std::string_view path) {
     if (target.empty() || target.size() >= PATH_MAX || target.find('\0') != std::string_view::npos)
         throw_invalid(target, "cannot be the target of a symbolic link");
     const Place place = resolve_new(path);
-    const OpenFile staging = staging_like(*place.parent);
-    checked(::symlinkat(std::string(target).c_str(), staging.descriptor(),
-                        std::to_string(++last_number_).c_str()),
-            "create", path);
+    const os::OpenFile staging = staging_like(*place.parent);
+    os::checked(::symlinkat(std::string(target).c_str(), staging.descriptor(),
+                            std::to_string(++last_number_).c_str()),
+                "create", path);
     Entry& entry = adopt_staged(staging, last_number_);
     entry.status.target = target;
     put(place, &entry);
@@ -440,17 +441,17 @@ void FileView::plan_metadata(const Entry& entry, const std::string& path, Planni
 void FileView::plan_entries(const Entry& directory, const std::string& path, Planning& planning) {
     for (const auto& [name, entry] : directory.children) {
         if (entry == nullptr) continue;
-        const std::string place = child_path(path, name);
+        const std::string place = os::child_path(path, name);
         uint64_t number = entry->number;
         if (number == 0) {
-            if (entry->origin_parent != &directory || last_name(entry->origin) != name)
+            if (entry->origin_parent != &directory || os::last_name(entry->origin) != name)
                 number = ++last_number_;
             planning.kept[entry] = number;
         }
         if (number != 0) {
             planning.attaches.push_back({Step::Kind::attach, place, number, {}, Fingerprint()});
             if (directory.number == 0)
-                planning.attach_at[child_path(directory.origin, name)] =
+                planning.attach_at[os::child_path(directory.origin, name)] =
                     planning.attaches.size() - 1;
         }
         plan_entries(*entry, place, planning);
@@ -475,7 +476,7 @@ void FileView::sync_staged(const std::vector<const Entry*>& files) {
     for (const Entry* entry : files) numbers.push_back(entry->number);
     std::ranges::sort(numbers);
     unsynced_.keep_only(numbers);
-    std::optional<OpenFile> staging;
+    std::optional<os::OpenFile> staging;
     for (const Entry* entry : files) {
         if (!entry->is_mode_changed && !entry->is_moved_in) continue;
         if (!staging) staging = staging_.directory();
@@ -505,7 +506,8 @@ std::vector<Step> FileView::prepare() {
             continue;
         }
         // A file that another replaces is not removed first, so its name is never missing.
-        const Entry* const successor = entry->origin_parent->children.at(last_name(entry->origin));
+        const Entry* const successor =
+            entry->origin_parent->children.at(os::last_name(entry->origin));
         if (is_directory)
             steps.push_back({Kind::remove_directory, entry->origin});
         else if (successor == nullptr || successor->is_directory())

@@ -24,16 +24,16 @@ namespace cinnabar::services {
 class FileView {
   public:
     using TakeLock = std::function<void(const Lock&)>;
-    FileView(const OpenFile& folder, Staging& staging, TakeLock take_lock);
+    FileView(const os::OpenFile& folder, Staging& staging, TakeLock take_lock);
 
     FileStatus status(std::string_view path, bool follow);
     std::vector<std::string> list(std::string_view path);
     std::string read(std::string_view path, uint64_t offset, uint64_t length, LockMode mode);
     void write(std::string_view path, std::string_view content, bool must_be_new);
     void write_at(std::string_view path, uint64_t offset, std::string_view bytes);
-    void copy_in(const OpenFile& source, std::string_view path);
+    void copy_in(const os::OpenFile& source, std::string_view path);
     void move_in(const std::string& source, std::string_view path);
-    void copy_metadata(const OpenFile& source, std::string_view path);
+    void copy_metadata(const os::OpenFile& source, std::string_view path);
     void make_directory(std::string_view path);
     void make_symlink(std::string_view target, std::string_view path);
     void rename(std::string_view from, std::string_view to);
@@ -74,13 +74,13 @@ class FileView {
     Place resolve_new(std::string_view path);
     std::vector<std::string> names_in(const Place& directory);
     void require_changeable(const Place& place);
-    Entry& adopt_staged(const OpenFile& staging, uint64_t number);
+    Entry& adopt_staged(const os::OpenFile& staging, uint64_t number);
     Place resolve_replaced(std::string_view path);
-    OpenFile staging_like(const Entry& parent);
-    OpenFile stage_file(const OpenFile& staging);
+    os::OpenFile staging_like(const Entry& parent);
+    os::OpenFile stage_file(const os::OpenFile& staging);
     Entry& stage_replacement(const Place& place, bool keeps_content);
     Metadata metadata_in_view(const Entry& entry);
-    OpenFile open_staged(const Entry& entry, int flags);
+    os::OpenFile open_staged(const Entry& entry, int flags);
     void write_staged(const Entry& entry, int flags, uint64_t offset, std::string_view bytes);
     void sync_staged(const std::vector<const Entry*>& files);
     static void put(const Place& place, Entry* entry);

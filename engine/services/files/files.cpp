@@ -13,7 +13,7 @@
 
 #include "base/check.hpp"
 #include "base/handler_turns.hpp"
-#include "services/file_lock.hpp"
+#include "os/file_lock.hpp"
 #include "services/files/file_view.hpp"
 #include "services/locks/lock_manager.hpp"
 #include "services/log_space.hpp"
@@ -23,8 +23,8 @@ namespace cinnabar {
 
 namespace {
 
+using os::OpenFile;
 using services::FileView;
-using services::OpenFile;
 
 // The plan is in the staging directory, so the record only ties the outcome to the transaction.
 constexpr uint16_t kFilesRecord = 0x4601;
@@ -34,8 +34,8 @@ bool leaves_transaction_usable(Errc code) {
            code == Errc::already_exists || code == Errc::permission;
 }
 
-OpenFile open_source(const std::filesystem::path& source) {
-    return OpenFile::at_path(source, O_RDONLY | O_NONBLOCK);
+os::OpenFile open_source(const std::filesystem::path& source) {
+    return os::OpenFile::at_path(source, O_RDONLY | O_NONBLOCK);
 }
 
 }  // namespace
@@ -112,8 +112,8 @@ class TransactionalFiles::Transactions {
 
     TransactionalFiles& owner_;
     const std::filesystem::path path_;
-    std::optional<OpenFile> folder_, area_;
-    std::unique_ptr<services::FileLock> lock_;
+    std::optional<os::OpenFile> folder_, area_;
+    std::unique_ptr<os::FileLock> lock_;
     // It tells this participant's staging directories from those of another pool. It is stored in
     // the checkpoint, before the first plan is written.
     std::string id_;
@@ -244,11 +244,11 @@ Result<void> TransactionalFiles::Transactions::checkpoint() {
 void TransactionalFiles::Transactions::open_folder() {
     const std::string name(kStagingName);
     const int descriptor =
-        folder_.emplace(OpenFile::at_path(path_, O_RDONLY | O_DIRECTORY)).descriptor();
+        folder_.emplace(os::OpenFile::at_path(path_, O_RDONLY | O_DIRECTORY)).descriptor();
     if (::mkdirat(descriptor, name.c_str(), 0700) != 0 && errno != EEXIST)
-        services::throw_errno("create a directory in", path_.native());
+        os::throw_errno("create a directory in", path_.native());
     area_ = folder_->open(name, O_RDONLY | O_DIRECTORY);
-    lock_ = services::FileLock::try_take(area_->open("", O_RDONLY));
+    lock_ = os::FileLock::try_take(area_->open("", O_RDONLY));
     if (!lock_)
         throw_error(Errc::locked,
                     in_quotes(path_.native()) + " is used by another participant: close that one");
@@ -270,7 +270,7 @@ void TransactionalFiles::Transactions::recover_id(Replay& replay) {
         id_ = state.substr(services::kPlanMagic.size());
     } else {
         uint64_t random = 0;
-        services::checked(::getrandom(&random, sizeof random, 0), "draw an id for", path_.native());
+        os::checked(::getrandom(&random, sizeof random, 0), "draw an id for", path_.native());
         id_ = std::to_string(random);
     }
 }

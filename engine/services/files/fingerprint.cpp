@@ -16,11 +16,11 @@ uint64_t nanoseconds_of(const statx_timestamp& time) {
     return static_cast<uint64_t>(time.tv_sec) * kSecondNs + time.tv_nsec;
 }
 
-struct statx status_with_birth(const OpenFile& directory, const std::string& name) {
+struct statx status_with_birth(const os::OpenFile& directory, const std::string& name) {
     struct statx found = {};
-    checked(::statx(directory.descriptor(), name.c_str(), AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH,
-                    STATX_BASIC_STATS | STATX_BTIME, &found),
-            "look up", child_path(directory.path(), name));
+    os::checked(::statx(directory.descriptor(), name.c_str(), AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH,
+                        STATX_BASIC_STATS | STATX_BTIME, &found),
+                "look up", os::child_path(directory.path(), name));
     return found;
 }
 
@@ -36,21 +36,21 @@ uint64_t digest_of(Metadata metadata) {
     return digest_of(metadata.encode());
 }
 
-std::optional<OpenFile> open_if_readable(const OpenFile& directory, const std::string& name,
-                                         const struct statx& status) {
+std::optional<os::OpenFile> open_if_readable(const os::OpenFile& directory, const std::string& name,
+                                             const struct statx& status) {
     if (!S_ISREG(status.stx_mode) && !S_ISDIR(status.stx_mode)) return {};
     auto file = caught([&] { return directory.open(name, O_RDONLY); });
     if (!file && file.error().code == Errc::permission) return {};
     return value_of(std::move(file));
 }
 
-uint64_t content_digest_of(const OpenFile& directory, const std::string& name,
+uint64_t content_digest_of(const os::OpenFile& directory, const std::string& name,
                            const struct statx& status) {
     if (S_ISLNK(status.stx_mode)) {
         std::string target(PATH_MAX, '\0');
         target.resize(static_cast<size_t>(
-            checked(::readlinkat(directory.descriptor(), name.c_str(), target.data(), PATH_MAX),
-                    "read", child_path(directory.path(), name))));
+            os::checked(::readlinkat(directory.descriptor(), name.c_str(), target.data(), PATH_MAX),
+                        "read", os::child_path(directory.path(), name))));
         return digest_of(target);
     }
     if (!S_ISREG(status.stx_mode)) return 0;
@@ -60,7 +60,7 @@ uint64_t content_digest_of(const OpenFile& directory, const std::string& name,
 
 }  // namespace
 
-Fingerprint::Fingerprint(const OpenFile& directory, const std::string& name,
+Fingerprint::Fingerprint(const os::OpenFile& directory, const std::string& name,
                          uint64_t& budget_bytes) {
     const struct statx status = status_with_birth(directory, name);
     type_ = status.stx_mode & S_IFMT;
@@ -101,7 +101,7 @@ std::optional<Fingerprint> Fingerprint::decode(std::string_view stored) {
     return read;
 }
 
-bool Fingerprint::has_same_content(const OpenFile& directory, const std::string& name) const {
+bool Fingerprint::has_same_content(const os::OpenFile& directory, const std::string& name) const {
     const struct statx now = status_with_birth(directory, name);
     if ((now.stx_mode & S_IFMT) != type_ || now.stx_size != bytes_) return false;
     const bool is_same_inode = now.stx_ino == inode_ && nanoseconds_of(now.stx_btime) == born_;
@@ -117,7 +117,7 @@ bool Fingerprint::has_same_size_and_time(const struct statx& now) const {
            (modified == modified_ || modified == modified_ - modified_ % kSecondNs);
 }
 
-bool Fingerprint::has_same_metadata(const OpenFile& directory, const std::string& name) const {
+bool Fingerprint::has_same_metadata(const os::OpenFile& directory, const std::string& name) const {
     const struct statx now = status_with_birth(directory, name);
     if (now.stx_ino != inode_ || nanoseconds_of(now.stx_btime) != born_ ||
         nanoseconds_of(now.stx_ctime) == changed_)
@@ -132,7 +132,8 @@ bool Fingerprint::had_metadata(const Metadata& metadata) const {
 
 // A copy that keeps no times may write the entry just after the plan. A modification time that is
 // after the change time was set by hand.
-bool is_written_after(const OpenFile& plan, const OpenFile& directory, const std::string& name) {
+bool is_written_after(const os::OpenFile& plan, const os::OpenFile& directory,
+                      const std::string& name) {
     constexpr uint64_t kCopyingNs = 10 * kSecondNs;
     const struct statx now = status_with_birth(directory, name);
     const uint64_t voted = nanoseconds_of(plan.status().value().stx_mtime);

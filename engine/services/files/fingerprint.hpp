@@ -19,15 +19,15 @@ class Fingerprint {
     Fingerprint() = default;
     // Reads the content if it fits into `budget_bytes`, and takes it from there. Otherwise the size
     // and the modification time stand for the content.
-    Fingerprint(const OpenFile& directory, const std::string& name, uint64_t& budget_bytes);
+    Fingerprint(const os::OpenFile& directory, const std::string& name, uint64_t& budget_bytes);
 
     // The stored form is the nine members in decimal, each after a space.
     std::string encode() const;
     static std::optional<Fingerprint> decode(std::string_view stored);
 
     // These take an entry that exists.
-    bool has_same_content(const OpenFile& directory, const std::string& name) const;
-    bool has_same_metadata(const OpenFile& directory, const std::string& name) const;
+    bool has_same_content(const os::OpenFile& directory, const std::string& name) const;
+    bool has_same_metadata(const os::OpenFile& directory, const std::string& name) const;
     bool has_same_size_and_time(const struct statx& now) const;
     // Times do not count.
     bool had_metadata(const Metadata& metadata) const;
@@ -40,6 +40,7 @@ class Fingerprint {
 };
 
 // For a plan without fingerprints: whether the times show that the entry was written after it.
-bool is_written_after(const OpenFile& plan, const OpenFile& directory, const std::string& name);
+bool is_written_after(const os::OpenFile& plan, const os::OpenFile& directory,
+                      const std::string& name);
 
 }  // namespace cinnabar::services

@@ -26,7 +26,7 @@ namespace {
 
 constexpr uint32_t kKeptFlags = FS_NOATIME_FL | FS_NODUMP_FL | FS_DIRSYNC_FL | FS_SYNC_FL;
 
-uint32_t all_flags_of(const OpenFile& file) {
+uint32_t all_flags_of(const os::OpenFile& file) {
     uint32_t flags = 0;
     return ::ioctl(file.descriptor(), FS_IOC_GETFLAGS, &flags) == 0 ? flags : 0;
 }
@@ -40,7 +40,7 @@ std::string read_sized(const std::string& path, const Get& get) {
         std::string bytes(static_cast<size_t>(std::max<ssize_t>(size, 0)), '\0');
         if (size > 0) size = get(bytes.data(), bytes.size());
         if (size >= 0) return bytes.substr(0, static_cast<size_t>(size));
-        if (errno != ERANGE) throw_errno("read the extended attributes of", path);
+        if (errno != ERANGE) os::throw_errno("read the extended attributes of", path);
     }
 }
 
@@ -57,7 +57,7 @@ Attributes read_attributes(const std::string& path, const List& list, const Get&
     return attributes;
 }
 
-Attributes attributes_of(const OpenFile& file) {
+Attributes attributes_of(const os::OpenFile& file) {
     return read_attributes(file.path(), std::bind_front(::flistxattr, file.descriptor()),
                            std::bind_front(::fgetxattr, file.descriptor()));
 }
@@ -69,7 +69,7 @@ uint64_t end_of_last_block(const struct statx& file) {
 
 // The ranges from `begin` on that have blocks but no data. Where the file system does not list
 // them, as tmpfs, the number of blocks has to tell.
-DataRanges reserved_ranges_of(const OpenFile& file, uint64_t begin) {
+DataRanges reserved_ranges_of(const os::OpenFile& file, uint64_t begin) {
     constexpr uint32_t kExtentsMax = 64;
     std::vector<uint64_t> buffer((sizeof(fiemap) + kExtentsMax * sizeof(fiemap_extent)) / 8);
     auto* const map = reinterpret_cast<fiemap*>(buffer.data());
@@ -130,19 +130,21 @@ std::optional<Metadata> Metadata::decode(std::string_view stored) {
     return read;
 }
 
-Metadata metadata_of(const OpenFile& file) {
+Metadata metadata_of(const os::OpenFile& file) {
     struct stat status = {};
-    checked(::fstat(file.descriptor(), &status), "look up", file.path());
+    os::checked(::fstat(file.descriptor(), &status), "look up", file.path());
     return {status.st_mode & 07777U, status.st_uid,  status.st_gid, all_flags_of(file) & kKeptFlags,
             attributes_of(file),     status.st_atim, status.st_mtim};
 }
 
 // A change of owner clears capabilities and the set-id bits. Attributes named "user." need write
 // permission, which an ACL may take away, so the names are set in descending order.
-Result<void> set_metadata(const OpenFile& file, const Metadata& wanted, std::string_view shown) {
+Result<void> set_metadata(const os::OpenFile& file, const Metadata& wanted,
+                          std::string_view shown) {
     Result<void> done;
     const auto attempt = [&](int result, const std::string& what) {
-        if (result < 0 && done) done = caught([&] { throw_errno("keep " + what + " of", shown); });
+        if (result < 0 && done)
+            done = caught([&] { os::throw_errno("keep " + what + " of", shown); });
     };
     const int own = file.descriptor();
     Metadata now = metadata_of(file);
@@ -189,14 +191,14 @@ void set_attributes_at(const std::string& path, const Attributes& wanted) {
     const Attributes now = attributes_at(path);
     for (const auto& [name, value] : now)
         if (!wanted.contains(name) && name != "security.selinux")
-            checked(::lremovexattr(path.c_str(), name.c_str()), "keep the attributes of", path);
+            os::checked(::lremovexattr(path.c_str(), name.c_str()), "keep the attributes of", path);
     for (const auto& [name, value] : wanted)
         if (!now.contains(name) || now.at(name) != value)
-            checked(::lsetxattr(path.c_str(), name.c_str(), value.data(), value.size(), 0),
-                    "keep the attribute " + in_quotes(name) + " of", path);
+            os::checked(::lsetxattr(path.c_str(), name.c_str(), value.data(), value.size(), 0),
+                        "keep the attribute " + in_quotes(name) + " of", path);
 }
 
-DataRanges data_ranges_of(const OpenFile& file) {
+DataRanges data_ranges_of(const os::OpenFile& file) {
     DataRanges ranges;
     for (off_t end = 0;;) {
         const off_t begin = ::lseek(file.descriptor(), end, SEEK_DATA);
@@ -207,12 +209,12 @@ DataRanges data_ranges_of(const OpenFile& file) {
     }
 }
 
-bool is_allocated(const OpenFile& file) {
+bool is_allocated(const os::OpenFile& file) {
     const struct statx status = file.status().value();
     return status.stx_blocks * 512 >= status.stx_size;
 }
 
-uint64_t bytes_reserved_after_end(const OpenFile& file) {
+uint64_t bytes_reserved_after_end(const os::OpenFile& file) {
     uint64_t bytes = 0;
     for (const auto& [begin, end] :
          reserved_ranges_of(file, end_of_last_block(file.status().value())))
@@ -220,7 +222,7 @@ uint64_t bytes_reserved_after_end(const OpenFile& file) {
     return bytes;
 }
 
-uint64_t copy_with_holes(const OpenFile& from, const OpenFile& to) {
+uint64_t copy_with_holes(const os::OpenFile& from, const os::OpenFile& to) {
     constexpr uint64_t kPieceBytes = 1 << 20;
     const struct statx status = from.status().value();
     const uint64_t size = status.stx_size;
@@ -231,18 +233,18 @@ uint64_t copy_with_holes(const OpenFile& from, const OpenFile& to) {
         copied += end - begin;
     }
     if (copied == size && status.stx_blocks * 512 <= end_of_last_block(status)) return size;
-    checked(::ftruncate(to.descriptor(), static_cast<off_t>(size)), "write", to.path());
+    os::checked(::ftruncate(to.descriptor(), static_cast<off_t>(size)), "write", to.path());
     for (const auto& [begin, end] : reserved_ranges_of(from, 0))
         if (::fallocate(to.descriptor(), FALLOC_FL_KEEP_SIZE, static_cast<off_t>(begin),
                         static_cast<off_t>(end - begin)) != 0 &&
             errno != EOPNOTSUPP)
-            throw_errno("allocate", to.path());
+            os::throw_errno("allocate", to.path());
     return size;
 }
 
 // A read lease is refused while there is a writer. One that arrives during the lease causes a
 // signal, which must be one that is ignored by default.
-Writer writer_of(const OpenFile& file) {
+Writer writer_of(const os::OpenFile& file) {
     constexpr uint32_t kCifs = 0xFF534D42, kSmb2 = 0xFE534D42;
     if (::fcntl(file.descriptor(), F_SETSIG, SIGURG) != 0) return Writer::unknown;
     if (::fcntl(file.descriptor(), F_SETLEASE, F_RDLCK) == 0) {
@@ -256,7 +258,7 @@ Writer writer_of(const OpenFile& file) {
     return is_remote ? Writer::unknown : Writer::present;
 }
 
-Writer require_no_writer(const OpenFile& file) {
+Writer require_no_writer(const os::OpenFile& file) {
     const Writer writer = writer_of(file);
     if (writer == Writer::present)
         throw_error(Errc::locked, in_quotes(file.path()) +

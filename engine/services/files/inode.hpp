@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "services/folder.hpp"
+#include "os/folder.hpp"
 
 namespace cinnabar::services {
 
@@ -35,9 +35,9 @@ struct Metadata {
     static std::optional<Metadata> decode(std::string_view stored);
 };
 
-Metadata metadata_of(const OpenFile& file);
+Metadata metadata_of(const os::OpenFile& file);
 // Sets all that it can, and returns the first failure. `shown` names the file in the message.
-Result<void> set_metadata(const OpenFile& file, const Metadata& wanted, std::string_view shown);
+Result<void> set_metadata(const os::OpenFile& file, const Metadata& wanted, std::string_view shown);
 
 // These do not follow a symbolic link.
 Attributes attributes_at(const std::string& path);
@@ -45,19 +45,19 @@ void set_attributes_at(const std::string& path, const Attributes& wanted);
 
 // The begin and the end of each range between holes.
 using DataRanges = std::vector<std::pair<uint64_t, uint64_t>>;
-DataRanges data_ranges_of(const OpenFile& file);
+DataRanges data_ranges_of(const os::OpenFile& file);
 // Returns whether the file has blocks for its whole size, as after fallocate.
-bool is_allocated(const OpenFile& file);
+bool is_allocated(const os::OpenFile& file);
 // The space that fallocate has reserved after the end of the file.
-uint64_t bytes_reserved_after_end(const OpenFile& file);
+uint64_t bytes_reserved_after_end(const os::OpenFile& file);
 // Gives an empty file the content, the holes and the reserved space of another. Returns the size.
-uint64_t copy_with_holes(const OpenFile& from, const OpenFile& to);
+uint64_t copy_with_holes(const os::OpenFile& from, const os::OpenFile& to);
 
 // Whether a process has the file open or mapped for writing. `file` is open read-only. The kernel
 // tells only root and the file's owner, and not on a network file system.
 enum class Writer { none, present, unknown };
-Writer writer_of(const OpenFile& file);
+Writer writer_of(const os::OpenFile& file);
 // Throws `locked` if one is present.
-Writer require_no_writer(const OpenFile& file);
+Writer require_no_writer(const os::OpenFile& file);
 
 }  // namespace cinnabar::services

@@ -15,9 +15,9 @@ namespace cinnabar::services {
 
 namespace {
 
-[[noreturn]] void throw_changed(const OpenFile& folder, const std::string& path) {
+[[noreturn]] void throw_changed(const os::OpenFile& folder, const std::string& path) {
     throw_error(Errc::aborted, "another program has changed " +
-                                   in_quotes(child_path(folder.path(), path)) +
+                                   in_quotes(os::child_path(folder.path(), path)) +
                                    ": the transaction must abort, and can be retried");
 }
 
@@ -57,7 +57,7 @@ bool is_on_another_file_system(const struct statx& file, const struct statx& par
 
 }  // namespace
 
-OpenFile OriginalFiles::directory(const std::string& path) const {
+os::OpenFile OriginalFiles::directory(const std::string& path) const {
     auto found = folder_.find_directory(path);
     if (!found) throw_changed(folder_, path);
     if (!path.empty()) compare(path, found->status());
@@ -71,11 +71,11 @@ void OriginalFiles::compare(const std::string& path, const std::optional<struct 
 }
 
 std::optional<struct statx> OriginalFiles::look_up(const std::string& path) {
-    const OpenFile parent = directory(parent_path(path));
-    const auto found = parent.status(last_name(path));
+    const os::OpenFile parent = directory(os::parent_path(path));
+    const auto found = parent.status(os::last_name(path));
     if (found && is_on_another_file_system(*found, parent.status().value()))
         throw_error(Errc::invalid_argument,
-                    in_quotes(child_path(folder_.path(), path)) +
+                    in_quotes(os::child_path(folder_.path(), path)) +
                         " is on another file system: give it a participant of its own");
     if (found && S_ISREG(found->stx_mode)) wait_for_clock_tick(*found);
     seen_.emplace(path, found);
@@ -83,10 +83,10 @@ std::optional<struct statx> OriginalFiles::look_up(const std::string& path) {
 }
 
 std::string OriginalFiles::link_target(const std::string& path) const {
-    const OpenFile parent = directory(parent_path(path));
+    const os::OpenFile parent = directory(os::parent_path(path));
     std::string target(PATH_MAX, '\0');
-    const ssize_t length =
-        ::readlinkat(parent.descriptor(), last_name(path).c_str(), target.data(), target.size());
+    const ssize_t length = ::readlinkat(parent.descriptor(), os::last_name(path).c_str(),
+                                        target.data(), target.size());
     if (length < 0) throw_changed(folder_, path);
     target.resize(static_cast<size_t>(length));
     return target;
@@ -98,11 +98,11 @@ const std::vector<std::string>& OriginalFiles::names(const std::string& path) {
     return listed->second;
 }
 
-OpenFile OriginalFiles::open(const std::string& path) const {
+os::OpenFile OriginalFiles::open(const std::string& path) const {
     if (path.empty()) return folder_.open("", O_RDONLY);
-    const OpenFile parent = directory(parent_path(path));
+    const os::OpenFile parent = directory(os::parent_path(path));
     try {
-        OpenFile file = parent.open(last_name(path), O_RDONLY);
+        os::OpenFile file = parent.open(os::last_name(path), O_RDONLY);
         verify(path, file);
         return file;
     } catch (const Error& error) {
@@ -111,41 +111,41 @@ OpenFile OriginalFiles::open(const std::string& path) const {
     }
 }
 
-void OriginalFiles::verify(const std::string& path, const OpenFile& file) const {
+void OriginalFiles::verify(const std::string& path, const os::OpenFile& file) const {
     compare(path, file.status());
 }
 
 void OriginalFiles::verify_all() const {
     for (const auto& [path, seen] : seen_)
-        compare(path, directory(parent_path(path)).status(last_name(path)));
+        compare(path, directory(os::parent_path(path)).status(os::last_name(path)));
     for (const auto& [path, names] : listed_)
         if (directory(path).names() != names) throw_changed(folder_, path);
 }
 
 Fingerprint OriginalFiles::fingerprint(const std::string& path, uint64_t& budget_bytes) const {
-    const OpenFile parent = directory(parent_path(path));
-    auto taken = caught([&] { return Fingerprint(parent, last_name(path), budget_bytes); });
-    if (!taken && !path.empty()) compare(path, parent.status(last_name(path)));
+    const os::OpenFile parent = directory(os::parent_path(path));
+    auto taken = caught([&] { return Fingerprint(parent, os::last_name(path), budget_bytes); });
+    if (!taken && !path.empty()) compare(path, parent.status(os::last_name(path)));
     return value_of(std::move(taken));
 }
 
 void OriginalFiles::require_access(const std::string& path, int rights) const {
-    const OpenFile parent = directory(parent_path(path));
-    checked(::faccessat(parent.descriptor(), path.empty() ? "." : last_name(path).c_str(), rights,
-                        AT_EACCESS),
-            "change", child_path(folder_.path(), path));
+    const os::OpenFile parent = directory(os::parent_path(path));
+    os::checked(::faccessat(parent.descriptor(), path.empty() ? "." : os::last_name(path).c_str(),
+                            rights, AT_EACCESS),
+                "change", os::child_path(folder_.path(), path));
 }
 
 void OriginalFiles::require_owner(const std::string& path) const {
     const struct statx file = (path.empty() ? folder_.status() : seen_.at(path)).value();
     if ((::geteuid() != 0 && ::geteuid() != file.stx_uid) ||
         (file.stx_attributes & (STATX_ATTR_IMMUTABLE | STATX_ATTR_APPEND)) != 0)
-        throw_error(Errc::permission, in_quotes(child_path(folder_.path(), path)) +
+        throw_error(Errc::permission, in_quotes(os::child_path(folder_.path(), path)) +
                                           " belongs to another user, or is immutable");
 }
 
 void OriginalFiles::require_removable(const std::string& path) const {
-    const struct statx parent = directory(parent_path(path)).status().value();
+    const struct statx parent = directory(os::parent_path(path)).status().value();
     const struct statx& file = seen_.at(path).value();
     if ((parent.stx_attributes & STATX_ATTR_APPEND) != 0)
         throw_error(Errc::permission, "the directory of " + in_quotes(path) + " is append-only");
@@ -157,7 +157,7 @@ void OriginalFiles::require_removable(const std::string& path) const {
 void OriginalFiles::require_movable_directory(const std::string& path) const {
     require_access(path, W_OK);
     struct statfs file_system = {};
-    checked(::fstatfs(folder_.descriptor(), &file_system), "examine", folder_.path());
+    os::checked(::fstatfs(folder_.descriptor(), &file_system), "examine", folder_.path());
     if (file_system.f_type == OVERLAYFS_SUPER_MAGIC)
         throw_error(Errc::invalid_argument,
                     "overlayfs may refuse to rename the directory " + in_quotes(path) +

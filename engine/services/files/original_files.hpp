@@ -16,16 +16,16 @@ namespace cinnabar::services {
 
 class OriginalFiles {
   public:
-    explicit OriginalFiles(const OpenFile& folder) : folder_(folder) {}
+    explicit OriginalFiles(const os::OpenFile& folder) : folder_(folder) {}
 
     // Call it once for a path, after its parent. Returns nothing if the path does not exist.
     std::optional<struct statx> look_up(const std::string& path);
     // The methods below take a path that was looked up and exists, or the empty path.
     std::string link_target(const std::string& path) const;
     const std::vector<std::string>& names(const std::string& path);
-    OpenFile open(const std::string& path) const;
+    os::OpenFile open(const std::string& path) const;
     // Checks that an open file is still the one that was looked up, with the same content.
-    void verify(const std::string& path, const OpenFile& file) const;
+    void verify(const std::string& path, const os::OpenFile& file) const;
     void verify_all() const;
     Fingerprint fingerprint(const std::string& path, uint64_t& budget_bytes) const;
 
@@ -36,10 +36,10 @@ class OriginalFiles {
     void require_movable_directory(const std::string& path) const;
 
   private:
-    OpenFile directory(const std::string& path) const;
+    os::OpenFile directory(const std::string& path) const;
     void compare(const std::string& path, const std::optional<struct statx>& now) const;
 
-    const OpenFile& folder_;
+    const os::OpenFile& folder_;
     std::map<std::string, std::optional<struct statx>> seen_;
     std::map<std::string, std::vector<std::string>> listed_;
 };

@@ -29,10 +29,10 @@ bool stays_in_folder(const std::filesystem::path& path) {
            std::none_of(path.begin(), path.end(), [](const auto& name) { return name == ".."; });
 }
 
-Plan read_plan(const OpenFile& staging) {
+Plan read_plan(const os::OpenFile& staging) {
     const auto refuse = [&] {
         throw_error(Errc::corrupt,
-                    in_quotes(child_path(staging.path(), "plan")) +
+                    in_quotes(os::child_path(staging.path(), "plan")) +
                         " is damaged or of a later release: restore it from a backup");
     };
     auto record = parse_record(staging.open("plan", O_RDONLY).read());
@@ -74,7 +74,7 @@ bool is_in_second_phase(const Step& step) {
 // Refuses the steps that would destroy the work of another program.
 class LateChanges {
   public:
-    LateChanges(const OpenFile& folder, const OpenFile& staging)
+    LateChanges(const os::OpenFile& folder, const os::OpenFile& staging)
         : folder_(folder), staging_(staging) {}
 
     // In a moved directory, it may miss what an earlier attempt has left to check().
@@ -87,7 +87,7 @@ class LateChanges {
         // For each attached path, the path before the commit, unless the entry is new.
         std::map<std::string, std::optional<std::string>> sources;
         const auto source_of = [&](const std::string& path) -> std::optional<std::string> {
-            for (std::string top = path; !top.empty(); top = parent_path(top))
+            for (std::string top = path; !top.empty(); top = os::parent_path(top))
                 if (const auto found = sources.find(top); found != sources.end())
                     return found->second ? std::optional(*found->second + path.substr(top.size()))
                                          : std::nullopt;
@@ -112,7 +112,7 @@ class LateChanges {
         }
     }
 
-    void check(const Step& step, const OpenFile& parent, const std::string& name) const {
+    void check(const Step& step, const os::OpenFile& parent, const std::string& name) const {
         const auto found = parent.status(name);
         if (!found) return;
         if (step.kind == Kind::chmod || step.metadata) {
@@ -135,12 +135,12 @@ class LateChanges {
 
   private:
     void check_at(const Step& step, const std::string& path) const {
-        if (const auto parent = folder_.find_directory(parent_path(path)))
-            check(step, *parent, last_name(path));
+        if (const auto parent = folder_.find_directory(os::parent_path(path)))
+            check(step, *parent, os::last_name(path));
     }
 
-    [[noreturn]] void refuse(const OpenFile& parent, const std::string& name) const {
-        std::string message = in_quotes(child_path(parent.path(), name)) +
+    [[noreturn]] void refuse(const os::OpenFile& parent, const std::string& name) const {
+        std::string message = in_quotes(os::child_path(parent.path(), name)) +
                               " has changed since an unfinished commit was prepared, and finishing "
                               "that would destroy the change: move it out of the folder, and try "
                               "again";
@@ -150,23 +150,24 @@ class LateChanges {
         throw_error(Errc::already_exists, std::move(message));
     }
 
-    const OpenFile& folder_;
-    const OpenFile& staging_;
+    const os::OpenFile& folder_;
+    const os::OpenFile& staging_;
 };
 
 // Runs the steps of a plan, and syncs the directories that they change.
 class Applier {
   public:
-    Applier(const OpenFile& folder, const OpenFile& staging) : folder_(folder), staging_(staging) {}
+    Applier(const os::OpenFile& folder, const os::OpenFile& staging)
+        : folder_(folder), staging_(staging) {}
 
     // A missing entry was taken out by an earlier attempt.
     void detach(const Step& step) {
         if (step.kind == Kind::detach_directory ||
             (step.kind == Kind::remove_directory && has_moved_))
             sync();  // Rule 2.
-        const OpenFile* const parent = parent_of(step.path);
+        const os::OpenFile* const parent = parent_of(step.path);
         if (parent == nullptr) return;
-        const std::string name = last_name(step.path), staged = std::to_string(step.number);
+        const std::string name = os::last_name(step.path), staged = std::to_string(step.number);
         if (step.kind == Kind::remove_file)
             LateChanges(folder_, staging_).check(step, *parent, name);
         int result = 0;
@@ -181,32 +182,32 @@ class Applier {
         }
         // A directory stays if another program has put something into it since the vote.
         if (result < 0 && errno != ENOENT && errno != ENOTEMPTY)
-            throw_errno("remove", child_path(folder_.path(), step.path));
+            os::throw_errno("remove", os::child_path(folder_.path(), step.path));
     }
 
     void attach(const Step& step) {
-        const OpenFile* const parent = parent_of(step.path);
+        const os::OpenFile* const parent = parent_of(step.path);
         const std::string staged = std::to_string(step.number);
         has_moved_ = true;
         if (!staging_.status(staged)) return;
-        const std::string shown = child_path(folder_.path(), step.path);
+        const std::string shown = os::child_path(folder_.path(), step.path);
         if (parent == nullptr)
             throw_error(Errc::not_found,
                         "the directory of " + in_quotes(shown) + " is gone: create it again");
-        LateChanges(folder_, staging_).check(step, *parent, last_name(step.path));
-        checked(::renameat(staging_.descriptor(), staged.c_str(), parent->descriptor(),
-                           last_name(step.path).c_str()),
-                "create", shown);
+        LateChanges(folder_, staging_).check(step, *parent, os::last_name(step.path));
+        os::checked(::renameat(staging_.descriptor(), staged.c_str(), parent->descriptor(),
+                               os::last_name(step.path).c_str()),
+                    "create", shown);
     }
 
     void change_metadata(const Step& step) const {
-        const auto parent = folder_.find_directory(parent_path(step.path));
-        const std::string name = last_name(step.path);
+        const auto parent = folder_.find_directory(os::parent_path(step.path));
+        const std::string name = os::last_name(step.path);
         const auto found = parent ? parent->status(name) : std::nullopt;
         if (!found || S_ISLNK(found->stx_mode)) return;
-        const std::string shown = child_path(folder_.path(), step.path);
+        const std::string shown = os::child_path(folder_.path(), step.path);
         if (step.metadata) {
-            const OpenFile file = parent->open(name, O_RDONLY);
+            const os::OpenFile file = parent->open(name, O_RDONLY);
             Metadata wanted = *step.metadata;
             if (step.original && step.original->had_metadata(wanted)) {  // Only the times change.
                 wanted = metadata_of(file);
@@ -219,13 +220,13 @@ class Applier {
             value_of(set_metadata(file, wanted, shown));
             return file.sync();
         }
-        checked(::fchmodat(parent->descriptor(), name.c_str(), static_cast<mode_t>(step.number),
-                           AT_SYMLINK_NOFOLLOW),
-                "change the mode of", shown);
+        os::checked(::fchmodat(parent->descriptor(), name.c_str(), static_cast<mode_t>(step.number),
+                               AT_SYMLINK_NOFOLLOW),
+                    "change the mode of", shown);
         if ((step.number & S_IRUSR) != 0)
             parent->open(name, O_RDONLY).sync();
         else
-            checked(::syncfs(folder_.descriptor()), "sync", shown);
+            os::checked(::syncfs(folder_.descriptor()), "sync", shown);
     }
 
     // A rename is certain to be durable when both of its directories have been synced.
@@ -239,9 +240,9 @@ class Applier {
   private:
     // An earlier attempt may have made a change without syncing it, so the directory is synced even
     // if the step has nothing left to do.
-    const OpenFile* parent_of(const std::string& path) {
+    const os::OpenFile* parent_of(const std::string& path) {
         constexpr size_t kOpenDirectoriesMax = 64;
-        const std::string parent = parent_path(path);
+        const std::string parent = os::parent_path(path);
         if (const auto known = changed_.find(parent); known != changed_.end())
             return &known->second;
         if (changed_.size() == kOpenDirectoriesMax) sync();
@@ -250,13 +251,13 @@ class Applier {
         return &changed_.emplace(parent, directory->open("", O_RDONLY)).first->second;
     }
 
-    const OpenFile& folder_;
-    const OpenFile& staging_;
-    std::map<std::string, OpenFile> changed_;
+    const os::OpenFile& folder_;
+    const os::OpenFile& staging_;
+    std::map<std::string, os::OpenFile> changed_;
     bool has_moved_ = false;
 };
 
-void apply_plan(const OpenFile& folder, const OpenFile& staging) {
+void apply_plan(const os::OpenFile& folder, const os::OpenFile& staging) {
     const std::vector<Step> steps = read_plan(staging).steps;
     const auto second_phase = std::ranges::find_if(steps, is_in_second_phase);
     LateChanges(folder, staging).check_all(steps);
@@ -277,20 +278,20 @@ void apply_plan(const OpenFile& folder, const OpenFile& staging) {
             applier.change_metadata(*step);
     }
     applier.sync();  // Rule 4.
-    checked(::unlinkat(staging.descriptor(), "plan", 0), "remove the plan in", staging.path());
+    os::checked(::unlinkat(staging.descriptor(), "plan", 0), "remove the plan in", staging.path());
 }
 
 }  // namespace
 
-std::optional<OpenFile> Staging::find() const {
+std::optional<os::OpenFile> Staging::find() const {
     if (!area_.status(name_)) return {};
     return area_.open(name_, O_RDONLY | O_DIRECTORY);
 }
 
-OpenFile Staging::directory() {
+os::OpenFile Staging::directory() {
     if (!is_created_)
-        checked(::mkdirat(area_.descriptor(), name_.c_str(), 0700), "create a directory in",
-                area_.path());
+        os::checked(::mkdirat(area_.descriptor(), name_.c_str(), 0700), "create a directory in",
+                    area_.path());
     is_created_ = true;
     return area_.open(name_, O_RDONLY | O_DIRECTORY);
 }
@@ -300,8 +301,8 @@ void Staging::prepare(const std::vector<Step>& steps, const std::vector<Lock>& l
     for (const Step& step : steps)
         fields.insert(fields.end(), {std::string(1, static_cast<char>(step.kind)), step.path,
                                      third_field_of(step)});
-    const OpenFile staging = directory();
-    const OpenFile plan = staging.open("plan", O_WRONLY | O_CREAT | O_EXCL);
+    const os::OpenFile staging = directory();
+    const os::OpenFile plan = staging.open("plan", O_WRONLY | O_CREAT | O_EXCL);
     plan.write(0, encode_record(locks, fields));
     plan.sync();  // Rule 1.
     staging.sync();
@@ -320,7 +321,7 @@ bool Staging::has_begun() const {
 
 std::vector<Lock> Staging::locks() const {
     if (!has_plan())
-        throw_error(Errc::corrupt, in_quotes(child_path(area_.path(), name_)) +
+        throw_error(Errc::corrupt, in_quotes(os::child_path(area_.path(), name_)) +
                                        " lacks the plan of a transaction that is in doubt: open "
                                        "the folder that the pool was used with");
     return read_plan(find().value()).locks;

@@ -57,11 +57,11 @@ struct Step {
 class Staging {
   public:
     // `area` is .cinnabar-files. Both outlive this object.
-    Staging(const OpenFile& folder, const OpenFile& area, std::string name)
+    Staging(const os::OpenFile& folder, const os::OpenFile& area, std::string name)
         : folder_(folder), area_(area), name_(std::move(name)) {}
 
     // Opens the directory, and creates it at first use.
-    OpenFile directory();
+    os::OpenFile directory();
     // Writes the plan, and makes it and the names of the staged entries durable. The caller has
     // synced their content.
     void prepare(const std::vector<Step>& steps, const std::vector<Lock>& locks);
@@ -77,10 +77,10 @@ class Staging {
     void discard();
 
   private:
-    std::optional<OpenFile> find() const;
+    std::optional<os::OpenFile> find() const;
 
-    const OpenFile& folder_;
-    const OpenFile& area_;
+    const os::OpenFile& folder_;
+    const os::OpenFile& area_;
     const std::string name_;
     bool is_created_ = false;
 };

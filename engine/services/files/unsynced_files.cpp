@@ -19,13 +19,14 @@ UnsyncedFiles::~UnsyncedFiles() {
     unsynced_in_process -= files_.size();
 }
 
-void UnsyncedFiles::add(const OpenFile& staging, uint64_t number, std::optional<uint32_t> mode) {
+void UnsyncedFiles::add(const os::OpenFile& staging, uint64_t number,
+                        std::optional<uint32_t> mode) {
     if (!files_.contains(number)) {
         files_.emplace(number, staging.open(std::to_string(number), O_RDONLY));
         ++unsynced_in_process;
     }
-    if (const OpenFile& file = files_.at(number); mode)
-        checked(::fchmod(file.descriptor(), *mode), "set the mode of", file.path());
+    if (const os::OpenFile& file = files_.at(number); mode)
+        os::checked(::fchmod(file.descriptor(), *mode), "set the mode of", file.path());
     if (files_.size() >= kUnsyncedInTransactionMax || unsynced_in_process >= kUnsyncedInProcessMax)
         sync();
 }
@@ -37,14 +38,14 @@ void UnsyncedFiles::keep_only(const std::vector<uint64_t>& numbers) {
 
 void UnsyncedFiles::sync() {
     if (!state_) throw Error(state_.error());
-    std::vector<OpenFile> files;
+    std::vector<os::OpenFile> files;
     files.reserve(files_.size());
     for (auto& [number, file] : files_) files.push_back(std::move(file));
     unsynced_in_process -= std::exchange(files_, {}).size();
     // Starting all write-backs first lets the syncs share one commit of the journal.
-    for (const OpenFile& file : files)
+    for (const os::OpenFile& file : files)
         ::sync_file_range(file.descriptor(), 0, 0, SYNC_FILE_RANGE_WRITE);
-    state_ = caught([&] { sync_all(files); });
+    state_ = caught([&] { os::sync_all(files); });
     if (!state_) throw Error(state_.error());
 }
 

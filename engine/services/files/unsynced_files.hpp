@@ -8,7 +8,7 @@
 
 #include <map>
 
-#include "services/folder.hpp"
+#include "os/folder.hpp"
 
 namespace cinnabar::services {
 
@@ -23,14 +23,14 @@ class UnsyncedFiles {
     // Call this after a write, while the writing descriptor is open. It may set a final mode, with
     // which the file cannot be opened again. It syncs all files if this transaction or the whole
     // process holds too many.
-    void add(const OpenFile& staging, uint64_t number, std::optional<uint32_t> mode = {});
+    void add(const os::OpenFile& staging, uint64_t number, std::optional<uint32_t> mode = {});
     // Closes the files that are not among `numbers`, which is sorted.
     void keep_only(const std::vector<uint64_t>& numbers);
     // Syncs and closes all files. After one failure it always fails.
     void sync();
 
   private:
-    std::map<uint64_t, OpenFile> files_;  // By the number of the staged entry.
+    std::map<uint64_t, os::OpenFile> files_;  // By the number of the staged entry.
     Result<void> state_;
 };
 

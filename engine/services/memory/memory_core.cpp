@@ -537,9 +537,9 @@ HeldRegions::HeldRegions(RecoverableMemory& memory)
     memory_.is_held_ = true;
 }
 
-std::vector<const OpenFile*> HeldRegions::files() const {
+std::vector<const os::OpenFile*> HeldRegions::files() const {
     const Regions& regions = memory_.regions_.value();
-    std::vector<const OpenFile*> files;
+    std::vector<const os::OpenFile*> files;
     files.reserve(regions.count());
     for (size_t index = 0; index < regions.count(); ++index) files.push_back(&regions.file(index));
     return files;

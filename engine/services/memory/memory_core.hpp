@@ -173,7 +173,7 @@ class HeldRegions {
     HeldRegions& operator=(const HeldRegions&) = delete;
     ~HeldRegions() { memory_.is_held_ = false; }
 
-    std::vector<const OpenFile*> files() const;
+    std::vector<const os::OpenFile*> files() const;
 
   private:
     Memory& memory_;

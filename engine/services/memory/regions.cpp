@@ -44,14 +44,14 @@ struct TrailerEnd {
 
 // The bytes after the file's end read as zeros.
 template <class T>
-T read_object(const OpenFile& file, uint64_t offset) {
+T read_object(const os::OpenFile& file, uint64_t offset) {
     T object = {};
     file.read(offset, sizeof object).copy(reinterpret_cast<char*>(&object), sizeof object);
     return object;
 }
 
 template <class T>
-void write_object(const OpenFile& file, uint64_t offset, const T& object) {
+void write_object(const os::OpenFile& file, uint64_t offset, const T& object) {
     file.write(offset, {reinterpret_cast<const char*>(&object), sizeof object});
 }
 
@@ -70,18 +70,19 @@ uint64_t offset_of_run(uint64_t generation) {
 // The result is never 0.
 uint64_t random_id() {
     uint64_t id = 0;
-    checked(::getrandom(&id, sizeof id, 0), "draw an id for", "a region");
+    os::checked(::getrandom(&id, sizeof id, 0), "draw an id for", "a region");
     return id | 1;
 }
 
 // The blocks are allocated at once, because a full disk would later kill the program with SIGBUS.
-void allocate(const OpenFile& file, uint64_t region_bytes, const std::string& path) {
+void allocate(const os::OpenFile& file, uint64_t region_bytes, const std::string& path) {
     errno =
         ::posix_fallocate(file.descriptor(), 0, static_cast<off_t>(file_bytes_for(region_bytes)));
-    if (errno != 0) throw_errno("allocate " + std::to_string(region_bytes) + " bytes for", path);
+    if (errno != 0)
+        os::throw_errno("allocate " + std::to_string(region_bytes) + " bytes for", path);
 }
 
-[[noreturn]] void refuse_moment(const OpenFile& file, const char* relation) {
+[[noreturn]] void refuse_moment(const os::OpenFile& file, const char* relation) {
     throw_error(Errc::wrong_layout,
                 "the region " + in_quotes(file.path()) + " is " + relation +
                     " its pool: restore both from one backup that the node made "
@@ -94,22 +95,22 @@ std::string region_header(uint64_t id, uint64_t bytes, uint64_t generation) {
     return header;
 }
 
-OpenFile directory_of(const std::filesystem::path& path) {
-    return OpenFile::at_path(path.has_parent_path() ? path.parent_path() : ".",
-                             O_RDONLY | O_DIRECTORY);
+os::OpenFile directory_of(const std::filesystem::path& path) {
+    return os::OpenFile::at_path(path.has_parent_path() ? path.parent_path() : ".",
+                                 O_RDONLY | O_DIRECTORY);
 }
 
 void create_region_file(const RegionOptions& region) {
-    const OpenFile directory = directory_of(region.path);
+    const os::OpenFile directory = directory_of(region.path);
     const std::string name = region.path.filename(), draft = name + ".cinnabar-creating";
-    const OpenFile file = directory.open(draft, O_WRONLY | O_CREAT | O_TRUNC);
+    const os::OpenFile file = directory.open(draft, O_WRONLY | O_CREAT | O_TRUNC);
     const Result<void> made = caught([&] {
         allocate(file, region.bytes, region.path);
         file.write(0, region_header(random_id(), region.bytes, 0));
         file.sync();
-        checked(::linkat(directory.descriptor(), draft.c_str(), directory.descriptor(),
-                         name.c_str(), 0),
-                "create", region.path.native());
+        os::checked(::linkat(directory.descriptor(), draft.c_str(), directory.descriptor(),
+                             name.c_str(), 0),
+                    "create", region.path.native());
     });
     ::unlinkat(directory.descriptor(), draft.c_str(), 0);
     if (!made) throw Error(made.error());
@@ -118,7 +119,7 @@ void create_region_file(const RegionOptions& region) {
 }  // namespace
 
 template <class Sync>
-void OverlappingSyncs::run(const OpenFile& file, const Sync& sync) {
+void OverlappingSyncs::run(const os::OpenFile& file, const Sync& sync) {
     std::shared_lock running(running_);
     try {
         sync();
@@ -197,8 +198,8 @@ void Regions::File::read_trailer() {
 
 // These are steps 2 to 4. An interrupted growth may have left the file longer than this one needs.
 void Regions::File::grow() const {
-    checked(::ftruncate(file.descriptor(), static_cast<off_t>(file_bytes_for(stated_bytes))),
-            "resize", file.path());
+    os::checked(::ftruncate(file.descriptor(), static_cast<off_t>(file_bytes_for(stated_bytes))),
+                "resize", file.path());
     write_object(file, kNoteOffset, TrailerNote{found.progress, 0});
     file.sync();
     write_object(file, offset_of_trailer_end(found_bytes), TrailerEnd{});
@@ -218,7 +219,7 @@ void Regions::File::flush(const void* first, size_t bytes) const {
     if (is_persistent_memory)
         ::pmem_flush(first, bytes);
     else
-        syncs->run(file, [&] { checked(::pmem_msync(first, bytes), "sync", file.path()); });
+        syncs->run(file, [&] { os::checked(::pmem_msync(first, bytes), "sync", file.path()); });
 }
 
 Regions::Regions(const MemoryOptions& options, std::optional<std::string_view> checkpoint)
@@ -308,7 +309,7 @@ Regions::File Regions::open_file(const RegionOptions& region,
         if (listed) refuse(Errc::not_found, "is missing: put the file back, or correct the path");
         create_region_file(region);
     }
-    const auto open = [&] { return OpenFile::at_path(region.path, O_RDWR | O_NONBLOCK); };
+    const auto open = [&] { return os::OpenFile::at_path(region.path, O_RDWR | O_NONBLOCK); };
     File opened{open()};
     const struct statx status = opened.file.status().value();
     const std::string header =
@@ -321,7 +322,7 @@ Regions::File Regions::open_file(const RegionOptions& region,
     const auto id = read_object<uint64_t>(opened.file, kIdOffset);
     for (const File& earlier : files_)
         if (earlier.listing.id == id) refuse(Errc::invalid_argument, "is named twice");
-    opened.lock = FileLock::try_take(open());
+    opened.lock = os::FileLock::try_take(open());
     if (!opened.lock) refuse(Errc::locked, "is in use: close the other RecoverableMemory");
     opened.is_new = is_new;
     opened.has_device = !os::file_system_of(opened.file.descriptor()).is_in_memory();

@@ -44,7 +44,7 @@
 #include <vector>
 
 #include "cinnabar/memory.hpp"
-#include "services/file_lock.hpp"
+#include "os/file_lock.hpp"
 
 namespace cinnabar::services {
 
@@ -75,7 +75,7 @@ class OverlappingSyncs {
   public:
     // `sync` throws if it fails. All later calls then fail too.
     template <class Sync>
-    void run(const OpenFile& file, const Sync& sync);
+    void run(const os::OpenFile& file, const Sync& sync);
 
   private:
     std::shared_mutex running_;
@@ -104,7 +104,7 @@ class Regions {
     // These may be called by any thread.
     size_t count() const { return files_.size(); }
     std::span<char> view(size_t index) const { return files_[index].view; }
-    const OpenFile& file(size_t index) const { return files_[index].file; }
+    const os::OpenFile& file(size_t index) const { return files_[index].file; }
     uint64_t address_of(const void* pointer, size_t bytes) const;
     // The range in the program's view, and in the file. They throw `corrupt` if there is none.
     std::span<char> in_view(uint64_t address, uint64_t bytes) const;
@@ -145,8 +145,8 @@ class Regions {
         uint64_t id, generation;
     };
     struct File {
-        OpenFile file;
-        std::unique_ptr<FileLock> lock = {};
+        os::OpenFile file;
+        std::unique_ptr<os::FileLock> lock = {};
         Listing listing = {};
         bool is_listed = false, is_new = false;
         // These describe the file as it was opened.

@@ -23,16 +23,16 @@ std::optional<struct statx> examine(const fs::path& path) {
     if (::statx(AT_FDCWD, path.c_str(), AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT,
                 STATX_BASIC_STATS | STATX_BTIME, &found) == 0)
         return found;
-    if (errno != ENOENT && errno != ENOTDIR) services::throw_errno("examine", path.native());
+    if (errno != ENOENT && errno != ENOTDIR) os::throw_errno("examine", path.native());
     return {};
 }
 
 // Reading must not change the access time. Only the owner can prevent that.
-services::OpenFile open_entry(const fs::path& path) {
+os::OpenFile open_entry(const fs::path& path) {
     constexpr int kFlags = O_RDONLY | O_NOFOLLOW | O_CLOEXEC | O_NONBLOCK | O_NOCTTY;
     int opened = ::open(path.c_str(), kFlags | O_NOATIME);
     if (opened < 0) opened = ::open(path.c_str(), kFlags);
-    return {services::checked(opened, "open", path.native()), path};
+    return {os::checked(opened, "open", path.native()), path};
 }
 
 bool has_changed_since(const struct statx& file, std::chrono::system_clock::time_point time) {
@@ -74,13 +74,12 @@ std::vector<std::string> FolderCopy::changed_originals(
         std::error_code error;
         for (fs::directory_iterator entry(folder_ / origin.path, error), end;
              !error && entry != end; entry.increment(error))
-            if (const auto path =
-                    services::child_path(origin.path, entry->path().filename().native());
+            if (const auto path = os::child_path(origin.path, entry->path().filename().native());
                 path != TransactionalFiles::kStagingName && has_changed(path))
                 changed.insert(path);
     }
     for (const std::string& path : std::set(changed))
-        if (!path.empty()) changed.erase(services::parent_path(path));
+        if (!path.empty()) changed.erase(os::parent_path(path));
     if (changed.erase("") != 0) changed.insert(".");
     return {changed.begin(), changed.end()};
 }
@@ -101,17 +100,17 @@ void FolderCopy::copy_entry(const std::string& path) {
         fs::create_directory(to);
         for (const std::string& name : open_entry(from).names())
             if (!path.empty() || name != TransactionalFiles::kStagingName)
-                copy_entry(services::child_path(path, name));
+                copy_entry(os::child_path(path, name));
     } else if (S_ISREG(status->stx_mode)) {
         const int made = ::open(to.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-        const services::OpenFile file(services::checked(made, "create", to.native()), to);
+        const os::OpenFile file(os::checked(made, "create", to.native()), to);
         services::copy_with_holes(open_entry(from), file);
     } else if (S_ISLNK(status->stx_mode)) {
         fs::copy_symlink(from, to);
     } else {
-        services::checked(::mknod(to.c_str(), status->stx_mode,
-                                  makedev(status->stx_rdev_major, status->stx_rdev_minor)),
-                          "copy the special file", from.native());
+        os::checked(::mknod(to.c_str(), status->stx_mode,
+                            makedev(status->stx_rdev_major, status->stx_rdev_minor)),
+                    "copy the special file", from.native());
         fs::permissions(to, static_cast<fs::perms>(status->stx_mode & 0777));
     }
     finish_entry(path, *status);
@@ -121,11 +120,12 @@ void FolderCopy::finish_entry(const std::string& path, const struct statx& origi
     const fs::path from = folder_ / path, to = copy_ / path;
     Origin origin{path, id_of(original), S_ISDIR(original.stx_mode) ? 0 : original.stx_nlink - 1};
     if (S_ISDIR(original.stx_mode) || S_ISREG(original.stx_mode)) {
-        const services::OpenFile file = open_entry(to);
-        if (const auto set = set_metadata(file, metadata_of(open_entry(from)), from.native());
+        const os::OpenFile file = open_entry(to);
+        if (const auto set = services::set_metadata(file, services::metadata_of(open_entry(from)),
+                                                    from.native());
             !set) {
             origin.flaw = set.error().message;
-            origin.flawed = metadata_of(file);
+            origin.flawed = services::metadata_of(file);
         }
     } else {
         if (::lchown(to.c_str(), original.stx_uid, original.stx_gid) != 0)

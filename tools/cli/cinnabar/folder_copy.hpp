@@ -19,7 +19,7 @@ using FileId = std::tuple<uint64_t, int64_t, uint32_t>;
 FileId id_of(const struct statx& file);
 // It does not follow a link, and returns nothing if the name does not exist.
 std::optional<struct statx> examine(const std::filesystem::path& path);
-services::OpenFile open_entry(const std::filesystem::path& path);
+os::OpenFile open_entry(const std::filesystem::path& path);
 bool has_changed_since(const struct statx& file, std::chrono::system_clock::time_point time);
 
 class FolderCopy {

@@ -12,7 +12,7 @@
 #include <thread>
 
 #include "interruption.hpp"
-#include "services/folder.hpp"
+#include "os/folder.hpp"
 
 namespace cinnabar::tool {
 

@@ -40,8 +40,8 @@ class UpperLayer {
     }
 
     void flatten_directory(const std::string& path, const LowerPath& lower_parent, bool is_moved) {
-        const services::OpenFile directory = open_entry(view_.result() / path);
-        services::Metadata metadata = metadata_of(directory);
+        const os::OpenFile directory = open_entry(view_.result() / path);
+        services::Metadata metadata = services::metadata_of(directory);
         const services::Attributes stored = metadata.attributes;
         LowerPath lower;
         if (stored.contains(prefix_ + "opaque")) {
@@ -50,8 +50,7 @@ class UpperLayer {
             const auto redirect = stored.find(prefix_ + "redirect");
             const bool is_renamed = redirect != stored.end();
             is_moved |= is_renamed;
-            lower =
-                find_lower(lower_parent, is_renamed ? redirect->second : services::last_name(path));
+            lower = find_lower(lower_parent, is_renamed ? redirect->second : os::last_name(path));
             if (is_renamed && !lower)
                 throw_error(Errc::aborted, "the directory that the command renamed to '" + path +
                                                "' was moved outside the private view; nothing was "
@@ -59,10 +58,10 @@ class UpperLayer {
         }
         const std::vector<std::string> names = directory.names();
         for (const std::string& name : names)
-            flatten_entry(services::child_path(path, name), lower, is_moved);
+            flatten_entry(os::child_path(path, name), lower, is_moved);
         if (is_moved && lower) {
-            const services::OpenFile old = open_entry(view_.folder() / *lower);
-            if ((metadata_of(old).flags & ~metadata.flags) != 0)
+            const os::OpenFile old = open_entry(view_.folder() / *lower);
+            if ((services::metadata_of(old).flags & ~metadata.flags) != 0)
                 refuse_entry(*lower, "has flags that an overlay does not keep: use --copy");
             std::vector<std::string> missing;
             std::ranges::set_difference(old.names(), names, std::back_inserter(missing));
@@ -71,13 +70,12 @@ class UpperLayer {
         }
         metadata.attributes = of_command(stored, path);
         if (is_moved || metadata.attributes != stored)
-            value_of(set_metadata(directory, metadata, path));
+            value_of(services::set_metadata(directory, metadata, path));
     }
 
     LowerPath find_lower(const LowerPath& parent, const std::string& name) const {
         if (!parent && !name.starts_with('/')) return {};
-        std::string path =
-            name.starts_with('/') ? name.substr(1) : services::child_path(*parent, name);
+        std::string path = name.starts_with('/') ? name.substr(1) : os::child_path(*parent, name);
         const auto found = examine(view_.folder() / path);
         return found && S_ISDIR(found->stx_mode) ? LowerPath(std::move(path)) : std::nullopt;
     }
@@ -90,11 +88,11 @@ class UpperLayer {
         if (S_ISLNK(status.stx_mode))
             services::set_attributes_at(entry, of_command(services::attributes_at(entry), path));
         if (!S_ISREG(status.stx_mode)) return;
-        const services::OpenFile file = open_entry(entry);
-        services::Metadata metadata = metadata_of(file);
+        const os::OpenFile file = open_entry(entry);
+        services::Metadata metadata = services::metadata_of(file);
         if (auto own = of_command(metadata.attributes, path); own != metadata.attributes) {
             metadata.attributes = std::move(own);
-            value_of(set_metadata(file, metadata, path));
+            value_of(services::set_metadata(file, metadata, path));
         }
     }
 

@@ -15,8 +15,8 @@ namespace cinnabar::tool {
 
 namespace {
 
+using os::OpenFile;
 using services::Metadata;
-using services::OpenFile;
 using std::chrono::system_clock;
 using FileType = std::filesystem::file_type;
 
@@ -25,7 +25,7 @@ constexpr uint64_t kAttributeBlocks = 16;
 
 bool has_same_bytes(const OpenFile& one, const OpenFile& other) {
     constexpr uint64_t kPieceBytes = 1 << 20;
-    for (const auto& [begin, end] : data_ranges_of(one))
+    for (const auto& [begin, end] : services::data_ranges_of(one))
         for (uint64_t at = begin; at < end; at += kPieceBytes)
             if (const uint64_t bytes = std::min(kPieceBytes, end - at);
                 one.read(at, bytes) != other.read(at, bytes))
@@ -84,7 +84,7 @@ class Transfer {
         const std::string& path = directory.path;
         // A directory that was swapped for another has a new change time, and so has its parent.
         if (directory.has_existed &&
-            (!is_overlay_ || (!path.empty() && has_changed(services::parent_path(path)))))
+            (!is_overlay_ || (!path.empty() && has_changed(os::parent_path(path)))))
             require_unchanged(path);
         is_complete |= opaque_.contains(path);
         directories_.push_back(directory);
@@ -94,7 +94,7 @@ class Transfer {
             for (std::string& name : value_of(files_.list(tid_, path)))
                 names.insert(std::move(name));
         for (const std::string& name : names)
-            walk(services::child_path(path, name), is_complete, directory.has_existed);
+            walk(os::child_path(path, name), is_complete, directory.has_existed);
     }
 
     void walk(const std::string& path, bool is_complete, bool parent_has_existed) {
@@ -114,7 +114,7 @@ class Transfer {
                                                     "', which cannot be committed");
         }
         // A file that another program has removed would look as if the command had added it.
-        if (!old && parent_has_existed) require_unchanged(services::parent_path(path));
+        if (!old && parent_has_existed) require_unchanged(os::parent_path(path));
         if (old && old->type != type) remove(path, *std::exchange(old, std::nullopt));
         const Entry entry{path, *now, old.has_value()};
         if (type != FileType::directory) return inodes_[id_of(*now)].push_back(entry);
@@ -151,14 +151,16 @@ class Transfer {
         // On tmpfs, a store to a mapping may change no time.
         const OpenFile file = open_entry(result_ / path),
                        before = open_entry(view_.folder() / path);
-        if (!is_untouched(now) && (data_ranges_of(file) != data_ranges_of(before) ||
-                                   is_allocated(file) != is_allocated(before) ||
-                                   now.stx_blocks > old->stx_blocks + kAttributeBlocks))
+        if (!is_untouched(now) &&
+            (services::data_ranges_of(file) != services::data_ranges_of(before) ||
+             services::is_allocated(file) != services::is_allocated(before) ||
+             now.stx_blocks > old->stx_blocks + kAttributeBlocks))
             return false;
         if (!is_untouched(now)) {
             // An overlay copies a file without this space.
-            const uint64_t reserved = bytes_reserved_after_end(file);
-            if (reserved != bytes_reserved_after_end(before) && (reserved != 0 || !is_overlay_))
+            const uint64_t reserved = services::bytes_reserved_after_end(file);
+            if (reserved != services::bytes_reserved_after_end(before) &&
+                (reserved != 0 || !is_overlay_))
                 return false;
         }
         if (!has_same_bytes(file, before)) return false;
@@ -173,8 +175,8 @@ class Transfer {
         if (is_directory && !is_copy_of(path, entry.now)) limits_.check_new(path, entry.now);
         if (entry.has_existed) {
             limits_.check_attributes(path);
-            const Metadata now = metadata_of(open_entry(result_ / path));
-            const Metadata old = metadata_of(open_entry(view_.folder() / path));
+            const Metadata now = services::metadata_of(open_entry(result_ / path));
+            const Metadata old = services::metadata_of(open_entry(view_.folder() / path));
             const bool is_flawed = origin != nullptr && !origin->flaw.empty();
             const bool is_changed = !now.equals_but_for_times(is_flawed ? origin->flawed : old) ||
                                     (!is_directory && !now.has_same_modification_time(old));
@@ -211,7 +213,7 @@ class Transfer {
         if (is_directory) limits_.check_attributes(path);
         if (is_directory)
             for (const std::string& name : value_of(files_.list(tid_, path))) {
-                const std::string child = services::child_path(path, name);
+                const std::string child = os::child_path(path, name);
                 remove(child, value_of(files_.link_status(tid_, child)));
             }
         value_of(files_.remove(tid_, path));
@@ -220,7 +222,7 @@ class Transfer {
 
     void note(const char* what, const std::string& path, const char* suffix = "") {
         changes_.push_back({what, path + suffix});
-        touched_.insert(services::parent_path(path));
+        touched_.insert(os::parent_path(path));
     }
 
     std::optional<FileStatus> find(const std::string& path) {

@@ -13,7 +13,7 @@
 #include <set>
 
 #include "cinnabar/files.hpp"
-#include "services/folder.hpp"
+#include "os/folder.hpp"
 
 namespace cinnabar::tool {
 
@@ -50,7 +50,7 @@ class Surveyor {
 
     FolderSurvey run(const std::filesystem::path& folder) {
         const int opened = ::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-        const services::OpenFile top(services::checked(opened, "open", folder.native()), folder);
+        const os::OpenFile top(os::checked(opened, "open", folder.native()), folder);
         struct stat status = {};
         // The view has a top directory of its own, of which only an inherited group matters.
         if (::fstat(opened, &status) == 0 && (status.st_mode & S_ISGID) != 0 &&
@@ -76,16 +76,16 @@ class Surveyor {
         return user_ == 0 || (entry.st_gid != group_ && ::group_member(entry.st_gid) != 0);
     }
 
-    void visit_entries(const services::OpenFile& directory, const std::string& path,
+    void visit_entries(const os::OpenFile& directory, const std::string& path,
                        bool is_below_foreign) {
         for (const std::string& name : directory.names()) {
             if (may_mount_ && !is_small()) return;
             if (!path.empty() || name != TransactionalFiles::kStagingName)
-                visit(directory, name, services::child_path(path, name), is_below_foreign);
+                visit(directory, name, os::child_path(path, name), is_below_foreign);
         }
     }
 
-    void visit(const services::OpenFile& parent, const std::string& name, const std::string& path,
+    void visit(const os::OpenFile& parent, const std::string& name, const std::string& path,
                bool is_below_foreign) {
         struct stat entry = {};
         if (::fstatat(parent.descriptor(), name.c_str(), &entry, AT_SYMLINK_NOFOLLOW) != 0) {

@@ -23,9 +23,9 @@ fs::path resolved(fs::path path) {
     return (fs::weakly_canonical(path, error) / "").lexically_normal();
 }
 
-bool file_contains(const services::OpenFile& file, const std::string& text) {
+bool file_contains(const os::OpenFile& file, const std::string& text) {
     constexpr uint64_t kPieceBytes = 1 << 20;
-    for (const auto& [begin, end] : data_ranges_of(file))
+    for (const auto& [begin, end] : services::data_ranges_of(file))
         for (uint64_t at = begin; at < end; at += kPieceBytes)
             if (file.read(at, std::min(end - at, kPieceBytes + text.size())).find(text) !=
                 std::string::npos)
@@ -58,7 +58,7 @@ std::string some_of(const std::vector<std::string>& paths) {
 void require_no_mounts(const fs::path& folder) {
     const std::unique_ptr<FILE, int (*)(FILE*)> table(::setmntent("/proc/self/mounts", "re"),
                                                       ::endmntent);
-    if (!table) services::throw_errno("read", "/proc/self/mounts");
+    if (!table) os::throw_errno("read", "/proc/self/mounts");
     while (const mntent* const mount = ::getmntent(table.get())) {
         if (mount->mnt_dir == folder || !is_within(mount->mnt_dir, folder)) continue;
         const auto found = examine(mount->mnt_dir);
@@ -90,10 +90,10 @@ void ViewLimits::note_old(const std::string& path) {
     const auto file = caught([&] { return open_entry(view_.folder() / path); });
     if (!file) return untested_.push_back(path);
     // The command did not see the writer's locks, and a renamed file is committed as a copy.
-    if (require_no_writer(*file) == services::Writer::unknown) untested_.push_back(path);
-    if (bytes_reserved_after_end(*file) != 0) reserved_ = path;
-    const services::DataRanges ranges = data_ranges_of(*file);
-    if (!is_allocated(*file)) {
+    if (services::require_no_writer(*file) == services::Writer::unknown) untested_.push_back(path);
+    if (services::bytes_reserved_after_end(*file) != 0) reserved_ = path;
+    const services::DataRanges ranges = services::data_ranges_of(*file);
+    if (!services::is_allocated(*file)) {
         for (const auto& [begin, end] : ranges)
             if (end < old->stx_size) holes_.insert(end);
     } else if (old->stx_size != 0 && ranges != services::DataRanges{{0, old->stx_size}}) {
@@ -144,8 +144,8 @@ void ViewLimits::check_copied_up(const std::string& path, const struct statx& no
     if (!reserved_.empty() && S_ISREG(now.stx_mode))
         refuse_entry(reserved_, "has preallocated space that an overlay does not keep: use --copy");
     if (holes_.empty() || !S_ISREG(now.stx_mode)) return;
-    const services::OpenFile file = open_entry(view_.result() / path);
-    for (const auto& [begin, end] : data_ranges_of(file))
+    const os::OpenFile file = open_entry(view_.result() / path);
+    for (const auto& [begin, end] : services::data_ranges_of(file))
         for (auto hole = holes_.lower_bound(begin); hole != holes_.end() && *hole < end; ++hole)
             for (uint64_t at = *hole; at < std::min(end, *hole + (1 << 20)); at += 4096)
                 if (file.read(at, 4096).find_first_not_of('\0') == std::string::npos)
@@ -166,7 +166,7 @@ void ViewLimits::check_path_of_view(const std::string& path, const struct statx&
                                               view_.folder() / TransactionalFiles::kStagingName))
             text += name;
     } else {
-        text += metadata_of(open_entry(entry)).encode();
+        text += services::metadata_of(open_entry(entry)).encode();
     }
     if (text.find(name) != std::string::npos ||
         (S_ISREG(now.stx_mode) && file_contains(open_entry(entry), name)))

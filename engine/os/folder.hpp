@@ -13,8 +13,9 @@
 
 #include "base/escape.hpp"
 #include "base/throwing.hpp"
+#include "os/file.hpp"
 
-namespace cinnabar::services {
+namespace cinnabar::os {
 
 // Throws the error that errno stands for: "cannot ACTION 'PATH': reason".
 [[noreturn]] void throw_errno(std::string_view action, std::string_view path);
@@ -32,17 +33,12 @@ std::string last_name(const std::string& path);
 // An open file or directory, and its path for messages.
 class OpenFile {
   public:
-    OpenFile(int descriptor, std::string path) : descriptor_(descriptor), path_(std::move(path)) {}
+    OpenFile(int descriptor, std::string path) : owned_(descriptor), path_(std::move(path)) {}
     // Unlike the methods, it follows symbolic links.
     static OpenFile at_path(const std::string& path, int flags);
-    OpenFile(OpenFile&& other) noexcept
-        : descriptor_(std::exchange(other.descriptor_, -1)),
-          is_borrowed_(other.is_borrowed_),
-          path_(std::move(other.path_)) {}
-    OpenFile& operator=(OpenFile&& other) noexcept;
-    ~OpenFile();
 
-    int descriptor() const { return descriptor_; }
+    int descriptor() const { return owned_.valid() ? owned_.get() : borrowed_; }
+    Descriptor release() && { return std::move(owned_); }
     const std::string& path() const { return path_; }
     void sync() const;
     // The empty name is this file itself. Returns nothing if the name does not exist.
@@ -60,12 +56,12 @@ class OpenFile {
     std::vector<std::string> names() const;
 
   private:
-    int descriptor_;
-    bool is_borrowed_ = false;  // Another object closes the descriptor.
+    Descriptor owned_;
+    int borrowed_ = -1;  // Another object closes it.
     std::string path_;
 };
 
 // Many files are shared among several threads, so that their syncs can share the disk's flushes.
 void sync_all(const std::vector<OpenFile>& files);
 
-}  // namespace cinnabar::services
+}  // namespace cinnabar::os

@@ -4,9 +4,10 @@
 
 #include <memory>
 
-#include "services/folder.hpp"
+#include "os/folder.hpp"
+#include "os/fork_cleanup.hpp"
 
-namespace cinnabar::services {
+namespace cinnabar::os {
 
 class FileLock {
   public:
@@ -16,10 +17,10 @@ class FileLock {
     ~FileLock();
 
   private:
-    explicit FileLock(OpenFile file) : file_(std::move(file)) {}
-    static void close_all_in_child();
+    explicit FileLock(Descriptor file) : file_(std::move(file)) {}
 
-    OpenFile file_;
+    Descriptor file_;
+    const ForkCleanup in_child_{[this] { file_ = Descriptor(-1); }};
 };
 
-}  // namespace cinnabar::services
+}  // namespace cinnabar::os
