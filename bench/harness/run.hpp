@@ -121,8 +121,7 @@ auto run_benchmark(Progress& progress, const Body& body) {
     Run run(progress);
     auto result = catch_errors([&] { return body(run); });
     // A terminal's signal also ends child processes, so it may be the cause of another error.
-    if (!result && is_stopped() && !result.error().message.starts_with("stopped by signal"))
-        result = fail(catch_errors([] { throw_if_stopped(); }).error());
+    if (!result && is_stopped()) result = fail(catch_errors([] { throw_if_stopped(); }).error());
     return result;
 }
 

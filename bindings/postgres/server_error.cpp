@@ -31,6 +31,11 @@ Error labelled(Errc code, std::string_view text, std::string_view sqlstate, bool
     return fail(code, message + one_line(sqlstate) + ")").value();
 }
 
+std::string without_advice(const Error& error) {
+    const auto advice = can_retry_help(error) ? kRetryCanHelp : kRetryCannotHelp;
+    return error.message.substr(0, error.message.rfind(advice));
+}
+
 }  // namespace
 
 Error server_error(const PGresult* result) {
@@ -63,10 +68,8 @@ bool is_ignored_statement(const Error& error) {
 }
 
 Error with_cause(const Error& ignored_statement, const Error& cause) {
-    const std::string& text = ignored_statement.message;
     return labelled(Errc::aborted,
-                    text.substr(0, text.rfind(kRetryCannotHelp)) +
-                        ", after: " + cause.message.substr(0, cause.message.rfind("; ")),
+                    without_advice(ignored_statement) + ", after: " + without_advice(cause),
                     sqlstate_of(ignored_statement), can_retry_help(cause));
 }
 

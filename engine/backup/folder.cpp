@@ -237,10 +237,8 @@ void Folder::write(const std::filesystem::path& path, Bytes bytes) const {
                                        os::other_owner_of(os::status_of(directory_)))
                     : os::failed_to("write", path, EFBIG);
     if (done) return;
-    // The usual advice is about a pool.
-    const std::string cause = done.error().message.substr(0, done.error().message.rfind("; "));
-    if (done.error().code == Errc::disk_full)
-        done.error().message = cause + "; free some space, or prune the backup";
+    if (done.error().code == Errc::disk_full && os::is_allowed_size(bytes.size()))
+        done.error().message += ", or prune the backup";
     throw Error(std::move(done.error()));
 }
 

@@ -50,6 +50,7 @@ class LivePool {
     // `saved` is the state of the folder's newest point, or null. A pool without a writer may be
     // corrupt below its ends.
     Snapshot take_snapshot(const PoolState* saved);
+    std::string corrupt_stream() const { return source_->corrupt_stream(); }
     // Throws if a stream was truncated since the snapshot.
     void require_not_truncated(const Snapshot& snapshot) const;
 

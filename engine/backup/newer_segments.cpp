@@ -77,9 +77,7 @@ std::optional<std::string> continue_survey(const log::Archive& archive, const po
     std::optional<std::string> why;
     if (!longer) {
         const Error error = longer.error();
-        // The rest of the message is advice for a restore that has failed.
-        why = error.message.substr(0, std::min(error.message.find("; nothing was restored"),
-                                               error.message.find(". Nothing was restored")));
+        why = error.message;
         const uint64_t sound_below = error.lsn.value_or(Lsn{0}).value / old.span() * old.span();
         if (error.code != Errc::corrupt || survey.streams.empty() ||
             sound_below <= survey.streams.front().end)

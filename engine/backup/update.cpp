@@ -71,8 +71,7 @@ class Updater {
     BackupReport add_point(const NodeRegions& regions) {
         auto report = log::beside_writer([&] { return caught([&] { return attempt(regions); }); },
                                          "make the folder its archive (cinnabar archive)");
-        if (!report) throw with_remedy(std::move(report.error()));
-        return std::move(*report);
+        return value_of(std::move(report));
     }
 
     // Only the folder's newest point is continued, because pruning always keeps that one.
@@ -117,12 +116,10 @@ class Updater {
     }
 
     // A salvage would lose a corrupt record that the backup has.
-    Error with_remedy(Error error) const {
+    Error with_remedy(Error error, const std::string& corrupt_stream) const {
         if (error.code != Errc::corrupt || !error.lsn || !last_) return error;
         for (const StreamEntry& stream : last_->pool().streams)
-            if (error.lsn->value < stream.end &&
-                error.message.find("stream '" + pool::name_in(stream.entry) + "'") !=
-                    std::string::npos)
+            if (error.lsn->value < stream.end && pool::name_in(stream.entry) == corrupt_stream)
                 error.message += ". The backup has that stream up to LSN " +
                                  std::to_string(stream.end) + ", so also restore its point of " +
                                  text_of(newest_) +
@@ -130,12 +127,18 @@ class Updater {
         return error;
     }
 
+    Snapshot take_snapshot() try {
+        return pool_.take_snapshot(last_ ? &last_->pool() : nullptr);
+    } catch (Error& error) {
+        throw with_remedy(std::move(error), pool_.corrupt_stream());
+    }
+
     // The regions come first, because the log must be at least as new as they are.
     BackupReport attempt(const NodeRegions& regions) {
         const Time began = next_name();
         PieceWriter writer(folder_, began);
         std::vector<Piece> pieces = regions.copy(last_ ? &*last_ : nullptr, writer, runner_);
-        Snapshot snapshot = pool_.take_snapshot(last_ ? &last_->pool() : nullptr);
+        Snapshot snapshot = take_snapshot();
         Manifest manifest{now_after(began - 1), newest_,      0, false,
                           snapshot.is_skewed,   snapshot.pool};
         const Time clock = clock_now();
@@ -155,7 +158,9 @@ class Updater {
             if (last_)
                 from[index] = merge_from(pool_, stream, last_->of_stream(stream.number()),
                                          from[index], manifest.pool.span(), is_always_full);
-            copy_stream(stream, from[index], manifest, writer);
+            if (auto done = caught([&] { copy_stream(stream, from[index], manifest, writer); });
+                !done)
+                throw with_remedy(std::move(done.error()), pool::name_in(stream.entry));
         }
         pool_.require_not_truncated(snapshot);
 

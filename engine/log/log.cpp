@@ -213,7 +213,7 @@ Result<void> Log::create(const std::filesystem::path& path, const CreateOptions&
 Result<Log> Log::open(const std::filesystem::path& path, const OpenOptions& options) {
     if (auto ok = check_crc32c_path(); !ok) return fail(std::move(ok.error()));
     auto core = catch_refusal("open the log", [&] { return LogCore::open(path, options); });
-    if (!core) return fail(os::with_device_advice(std::move(core.error())));
+    if (!core) return fail(std::move(core.error()));
     return Log(std::move(*core));
 }
 

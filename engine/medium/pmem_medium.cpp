@@ -8,6 +8,7 @@
 
 #include "base/system_page.hpp"
 #include "medium/file_writes.hpp"
+#include "os/error.hpp"
 #include "os/thread.hpp"
 
 namespace cinnabar::medium {
@@ -38,8 +39,8 @@ Result<void> PmemMedium::sync(Site, const std::byte* from, size_t length) {
     const int number = msync(page, into_page + length, MS_SYNC) == 0 ? 0 : errno;
     if (files_ != nullptr) files_->note_sync();
     if (number == 0) return {};
-    return fail(Errc::io, "msync of " + std::to_string(length) +
-                              " bytes failed: " + std::generic_category().message(number));
+    return fail(Errc::io,
+                os::system_error(number, "msync " + std::to_string(length) + " bytes").message);
 }
 
 }  // namespace cinnabar::medium

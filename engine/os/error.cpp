@@ -12,7 +12,7 @@ const char* advice(Errc code) {
     switch (code) {
         case Errc::not_found: return "; check the path";
         case Errc::permission: return "; check the permissions, or choose another location";
-        case Errc::disk_full: return "; free some space, or make the pool smaller";
+        case Errc::disk_full: return "; free some space";
         case Errc::cannot_map: return "; choose a file system that supports mmap";
         case Errc::no_memory: return kMemoryAdvice;
         case Errc::no_resource: return kDescriptorAdvice;
@@ -47,19 +47,13 @@ Errc code_of(int number) {
 Error system_error(int number, const std::string& doing) {
     const Errc code = code_of(number);
     const char* remedy = advice(code);
-    if (number == EFBIG)
-        remedy = "; raise the limit of file size (ulimit -f), or make the pool smaller";
+    if (number == EFBIG) remedy = "; raise the limit of file size (ulimit -f)";
+    if (number == EIO)
+        remedy = "; repair the device or mount its file system again, and then retry";
     if (number == EROFS)
         remedy = "; choose another location, or mount it for writing (dmesg shows disk errors)";
     return Error{code, "cannot " + doing + ": " + std::generic_category().message(number) + remedy,
                  std::nullopt, std::nullopt};
-}
-
-Error with_device_advice(Error error) {
-    // A message that has advice gives it after a semicolon.
-    if (error.code == Errc::io && error.message.find("; ") == std::string::npos)
-        error.message += "; repair the device or mount its file system again, and then retry";
-    return error;
 }
 
 tl::unexpected<Error> failed_to(const char* verb, const std::filesystem::path& path, int number) {

@@ -17,9 +17,7 @@ inline std::string quoted(const std::filesystem::path& path) {
 namespace os {
 
 Errc code_of(int number);
-// Adds the remedy to an IO error of a write or a sync.
-Error with_device_advice(Error error);
-// "cannot DOING: reason; remedy".
+// "cannot DOING: reason; remedy". For disk_full, a caller may append ", or" and its own remedy.
 Error system_error(int number, const std::string& doing);
 // The same for a call on a file, which has just failed.
 tl::unexpected<Error> failed_to(const char* verb, const std::filesystem::path& path,

@@ -164,7 +164,7 @@ class Reload {
 
 Result<void> reload_from_device(const File& file) {
     if (file_system_of(file.descriptor()).is_in_memory()) return {};
-    return Reload(file).run().map_error(with_device_advice);
+    return Reload(file).run();
 }
 
 }  // namespace cinnabar::os

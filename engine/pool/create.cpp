@@ -177,9 +177,12 @@ Result<void> create_pool(const std::filesystem::path& path, const CreateOptions&
         return create_on_device(path, *device, options, fill);
     if (auto done = check_place_for_file(path); !done) return done;
     if (auto done = check_options(options); !done) return done;
-    return os::create_file(
+    auto created = os::create_file(
         path, [&](const auto& temporary) { return write_file(temporary, path, options, fill); },
         os::other_owner_of(os::status_of(options.copy_of)));
+    if (!created && created.error().code == Errc::disk_full)
+        created.error().message += ", or make the pool smaller";
+    return created;
 }
 
 }  // namespace cinnabar::pool

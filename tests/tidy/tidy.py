@@ -51,6 +51,12 @@ ONLY_IN = (
      ("engine/os", "engine/crashkit/sim/scheduler.cpp", "engine/ipc/headroom.cpp",
       "bindings/examples", "bench", "tests", "tools"),
      "a library starts threads through engine/os, so that they take no signals"),
+    # The advice on retries is released as a part of the text. The command line only avoids
+    # printing a position twice.
+    (r"(\.|->)message\.(r?find|starts_with|ends_with)\s*\(",
+     ("engine/include/cinnabar/retry.hpp", "bindings/postgres/server_error.cpp",
+      "tools/cli/cinnabar/output.cpp", "tests"),
+     "a message is for people; decide by the error's code, or where the cause is known"),
     (r"\b(memset|memmove|bzero)\s*\(",
      ("engine/base", "engine/format", "engine/medium", "engine/pool", "engine/crashkit/sim",
       "engine/crashkit/crash", "engine/verify/log", "bench", "tests", "tools"),

@@ -81,8 +81,10 @@ Result<CopyReport> restore(const std::filesystem::path& backup,
         return fail(Errc::locked,
                     quoted(backup) + " is open for writing: copy it, and restore from the copy");
     if (!survey) return fail(std::move(survey.error()));
-    if (auto done = log::continue_from_archive(*old.space(), archive, options, *survey); !done)
+    if (auto done = log::continue_from_archive(*old.space(), archive, options, *survey); !done) {
+        done.error().message = "nothing was restored: " + done.error().message;
         return fail(std::move(done.error()));
+    }
     return log::make_restored_pool(*old.space(), *survey, old.file_bytes(), backup, to,
                                    {.pool_bytes = options.pool_bytes,
                                     .runner = options.runner,

@@ -408,9 +408,8 @@ Error nothing_copied(const Damage& damage) {
 
 Error nothing_copied(const ResolvedStream& stream, const Segment& segment, const Hole& hole) {
     if (!segment.archived) return nothing_copied(hole.as_damage(stream.name()));
-    return segment.corrupt_in_archive(
-        stream.name(), hole.begin, hole.verdict,
-        "nothing was restored. A restore up to an earlier LSN can succeed");
+    return segment.corrupt_in_archive(stream.name(), hole.begin, hole.verdict,
+                                      "only the records before that LSN can be restored (--until)");
 }
 
 }  // namespace cinnabar::log

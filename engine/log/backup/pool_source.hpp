@@ -23,6 +23,10 @@ class PoolSource {
     // These are as in ReadOnlyEngine, but refuse everything that an open for writing would refuse.
     Result<PoolSurvey> survey() const;
     Result<PoolSurvey> survey_ends() const;
+    // The stream whose corruption these report. It is empty if there is none.
+    std::string corrupt_stream() const {
+        return scanned_.clean() ? "" : scanned_.damage.front().stream;
+    }
 
   private:
     Result<PoolSurvey> unless_corrupt(Result<PoolSurvey> found) const;

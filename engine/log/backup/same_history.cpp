@@ -62,8 +62,8 @@ Result<Discarded> compare_segment(const pool::Space& backup, const PoolSurvey& s
 Error other_history(const std::string& evidence, std::optional<Lsn> lsn) {
     return {Errc::invalid_argument,
             evidence +
-                ", so they are of two histories: the pool was rolled back or cloned. Nothing was "
-                "restored. Use the backup alone (cinnabar copy), or with its own archive",
+                ", so they are of two histories: the pool was rolled back or cloned. A backup "
+                "can be restored only alone (cinnabar copy), or with its own archive",
             lsn, std::nullopt};
 }
 

@@ -32,8 +32,7 @@ Result<std::unique_ptr<Mirror>> Mirror::open(const std::filesystem::path& named,
     std::unique_ptr<Mirror> mirror(new Mirror(std::move(pool), std::move(*lock)));
     for (const os::File& file : {mirror->pool_, mirror->file_})
         if (has_clean_mark(file))
-            if (auto done = clear_clean_mark(file); !done)
-                return fail(os::with_device_advice(std::move(done.error())));
+            if (auto done = clear_clean_mark(file); !done) return fail(std::move(done.error()));
     auto repaired = reconcile(*pairing, mirror->pool_, mirror->file_, scope);
     if (!repaired) return fail(std::move(repaired.error()));
     mirror->repaired_ = std::move(*repaired);

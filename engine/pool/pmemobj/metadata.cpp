@@ -54,8 +54,7 @@ Result<void> check_tested_layout(const os::File& file) {
     if (part == nullptr) return {};
     std::array<std::byte, kLanesOffset> bytes = {};
     for (const uint64_t offset : {uint64_t{0}, kHeapOffset})
-        if (auto read = file.read(offset, bytes); !read)
-            return fail(os::with_device_advice(std::move(read.error())));
+        if (auto read = file.read(offset, bytes); !read) return fail(std::move(read.error()));
     return fail(Errc::unsupported_version,
                 std::string("libpmemobj's ") + part + " in " + quoted(file.path()) +
                     " is corrupt, or is not the one that this library was tested with, so the pool "

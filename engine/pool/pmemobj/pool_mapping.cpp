@@ -81,7 +81,7 @@ Result<std::unique_ptr<PoolMapping>> PoolMapping::open(PoolLock& lock, const Pro
         done = mapping->copy_->write_open(mapping->pmemobj_);
     if (!done) {
         mapping->abandon(false);
-        return fail(os::with_device_advice(std::move(done.error())));
+        return fail(std::move(done.error()));
     }
     lock.replace_in_children(mapping->base(), mapping->bytes_);
     if (!mapping->own_)
@@ -104,7 +104,7 @@ Result<void> PoolMapping::map_for_log() {
     own_ = std::move(*mapping);
     if (copy_) return {};
     // A device that rejects this write would make libpmemobj abort.
-    return clear_clean_mark(lock_.locked_file()).map_error(os::with_device_advice);
+    return clear_clean_mark(lock_.locked_file());
 }
 
 Result<void> PoolMapping::open_pmemobj(const OpenOptions& options) {
