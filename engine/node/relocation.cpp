@@ -60,15 +60,19 @@ Result<Lsn> relocate_independent(NodePool& pool, std::span<const LiveRecord> rec
     const Stream& stream = pool.stream();
     const Lsn middle = middle_of(stream);
     const Lsn oldest_end = stream.oldest_end();
-    std::vector<Lsn> all, oldest;
+    std::vector<Lsn> older, oldest;
     uint64_t all_bytes = 0, oldest_bytes = 0;
-    Lsn lowest = kNoLsn, lowest_after_oldest = kNoLsn;
+    Lsn lowest = kNoLsn, lowest_after_oldest = kNoLsn, lowest_recent = kNoLsn;
     for (const LiveRecord& record : records) {
         auto location = stream.locate(record.origin);
         // An earlier incarnation released this record, and had no space to log that it is dead.
         if (!location && location.error().code == Errc::below_low_water) continue;
         if (!location) return location;
-        all.push_back(record.origin);
+        // A recent record stays where it is, so it is neither read nor forced.
+        if (record.origin >= middle)
+            lowest_recent = std::min(lowest_recent, record.origin);
+        else
+            older.push_back(record.origin);
         all_bytes += copy_bytes(record.payload_bytes);
         lowest = std::min(lowest, *location);
         if (*location >= oldest_end) {
@@ -78,7 +82,10 @@ Result<Lsn> relocate_independent(NodePool& pool, std::span<const LiveRecord> rec
             oldest_bytes += copy_bytes(record.payload_bytes);
         }
     }
-    if (has_space_for_copies(pool, all_bytes)) return relocate(pool, all, all_bytes, middle);
+    if (has_space_for_copies(pool, all_bytes))
+        return relocate(pool, older, all_bytes, middle).map([&](Lsn moved) {
+            return std::min(moved, lowest_recent);
+        });
     const auto copies = relocate(pool, oldest, oldest_bytes, oldest_end);
     if (!copies) return copies.error().code == Errc::full ? lowest : copies;
     return std::min(lowest_after_oldest, *copies);

@@ -104,6 +104,25 @@ TEST_P(CarryTest, CarriedAgainIsDeliveredOnce) {
     EXPECT_GT(must(stream_->locate(lsns_[3])), again[0]);
 }
 
+// Reading the corrupt record would fail.
+TEST_P(CarryTest, AWriterFindsItsCopiesWithoutReadingTheLog) {
+    flip_byte(path_, offset_in_file(path_, pattern(70, 100)));
+    const auto copies = carry({lsns_[3]});
+    must(log_->release(service_, lsns_[60]));
+    EXPECT_EQ(must(stream_->locate(lsns_[3])), copies[0]);
+}
+
+TEST_P(CarryTest, ATruncationForgetsOnlyTheCopiesThatItDiscards) {
+    const Lsn kept = carry({lsns_[3]})[0];
+    carry({must(stream_->append(pattern(1, 30)))});
+    must(stream_->truncate_after(kept));
+    const Lsn later = must(stream_->append(pattern(2, 30)));
+    must(log_->release(service_, kept));
+    EXPECT_EQ(must(stream_->locate(lsns_[3])), kept);
+    must(log_->release(service_, Lsn{later.value + 64}));
+    EXPECT_EQ(code_of(stream_->locate(later)), Errc::below_low_water);
+}
+
 TEST_P(CarryTest, LocateBesideReleaseFindsWhatWasCarried) {
     Lsn at = lsns_[3];
     std::atomic<bool> over{false};

@@ -182,6 +182,18 @@ TEST_P(Owing, ANodeWithoutServicesFreesItsFullLog) {
         soon([&] { return manager->node_log().add_metadata(node::kAddress, much).has_value(); }));
 }
 
+TEST_P(Owing, AReleaseKeepsARecentPrepareRecordInItsPlace) {
+    Doubtful node(make_pool(1), options());
+    for (int i = 0; i < 20; ++i) EXPECT_TRUE(commit(node, 15'000));
+    node.vote(1);
+    const Lsn end = node.manager->node_log().appended();
+    must(node.manager->node_log().release());
+    EXPECT_EQ(node.manager->node_log().appended(), end);
+    node::NodePool& pool = node.manager->node_log().pool();
+    Reader reader = must(pool.stream().read(pool.low_water_of(pool.manager_id())));
+    EXPECT_EQ(must(reader.next()).value_or(Record{}).kind, node::kPrepared);
+}
+
 // Both are gone.
 TEST_P(Owing, AnOperatorWritesOffWhoKeepsTheLog) {
     for (const int owed : {50, 1000}) {

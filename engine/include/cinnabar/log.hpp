@@ -413,7 +413,7 @@ class Stream {
     Lsn oldest_end() const;
 
     // Where a record stands now: at its origin, or, if that is below the low-water mark, at its
-    // newest copy. The first call after a release reads the log once.
+    // newest copy. The first call for a record from before the open reads the log once.
     // Errors: below_low_water (it was released, and not carried forward), never_appended, corrupt.
     Result<Lsn> locate(Lsn origin) const;
 

@@ -48,7 +48,7 @@ Result<void> truncate_after(const std::shared_ptr<ReadableStream>& stream, Lsn l
     if (!*first) return {};
     if (auto ok = check_no_older_copy(stream, **first, lsn); !ok) return ok;
     auto done = writer->discard_from(**first);
-    stream->copies().forget();
+    if (done) stream->copies().forget_from(**first);
     return done;
 }
 
