@@ -100,7 +100,7 @@ class LoggedState : public Service {
     Result<void> read_with(const Tid& tid, const KeyRange& keys, LockMode mode, const Visit& visit);
     Result<void> write_with_space(const Tid& tid, const KeyRange& keys, Fields& record,
                                   std::chrono::milliseconds waited);
-    std::optional<Result<void>> write_at_once(const Tid& tid, const KeyRange& keys, Fields& record);
+    std::optional<Result<void>> write_at_once(Work& work, const KeyRange& keys, Fields& record);
     Result<void> doom_unless(const Tid& tid, Result<void> done);
     Result<void> try_write(const Tid& tid, const KeyRange& keys, Fields& record);
     Result<CheckpointWriter> begin_state_checkpoint();
