@@ -23,7 +23,7 @@ TEST(TidMap, HoldsWhatAMapHoldsAndMovesNoEntry) {
     using Model = std::map<Tid, std::pair<const ByteBuffer*, std::string>>;
     Model expected;
     for (int step = 0; step < 5000; ++step) {
-        const Tid tid{{}, random() % 4};
+        const Tid tid{{{random() % 2}, 1}, random() % (step < 1000 ? 2 : 40) * 89};
         ASSERT_EQ(map.find(tid), expected.contains(tid) ? expected[tid].first : nullptr);
         if (random() % 2 == 0 && expected.erase(tid) != 0) {
             map.erase(tid);
@@ -38,6 +38,19 @@ TEST(TidMap, HoldsWhatAMapHoldsAndMovesNoEntry) {
         });
         ASSERT_EQ(found, expected) << "step " << step;
         ASSERT_EQ(map.empty(), expected.empty());
+    }
+}
+
+TEST(TidMap, ACopyIsIndependentAndABurstLeavesAUsableMap) {
+    TidMap<std::string> map;
+    for (int burst = 0; burst < 2; ++burst) {
+        for (uint64_t i = 0; i < 3000; ++i) map[{{}, i * i}] += std::to_string(i);
+        TidMap<std::string> copy;
+        copy = map;
+        for (uint64_t i = 0; i < 3000; ++i) map.erase({{}, i * i});
+        EXPECT_TRUE(map.empty());
+        EXPECT_EQ(map.find({{}, 4}), nullptr);
+        for (uint64_t i = 0; i < 3000; ++i) ASSERT_EQ((copy[{{}, i * i}]), std::to_string(i));
     }
 }
 
