@@ -1,6 +1,7 @@
 cinnabar_room(node
     SOURCES manager.cpp driver.cpp stepper.cpp participants.cpp participant_log.cpp node_log.cpp
-            ack_queue.cpp timer_queue.cpp outcome_cache.cpp admission.cpp breadcrumbs.cpp
+            ack_queue.cpp timer_queue.cpp outcome_cache.cpp
+            outcome_space.cpp admission.cpp breadcrumbs.cpp
             errors.cpp node.cpp node_pool.cpp opening.cpp operators.cpp peer_table.cpp remote.cpp
             records.cpp recovery.cpp relocation.cpp status.cpp trail.cpp
             checkpoints.cpp commit_queue.cpp last_checkpoint.cpp state_stream.cpp

@@ -194,6 +194,26 @@ TEST_P(Owing, AReleaseKeepsARecentPrepareRecordInItsPlace) {
     EXPECT_EQ(must(reader.next()).value_or(Record{}).kind, node::kPrepared);
 }
 
+TEST_P(Owing, AnInheritedReservationTakesTheOutcomeInAFullLog) {
+    Doubtful node(make_pool(1), options());
+    const auto end = [&](const Tid& tid) {
+        node.manager->remote().receive(tid.birth, commit::Ended{tid, Outcome::committed, {}});
+    };
+    const Tid first = node.vote(1);
+    end(node.vote(2));
+    const Tid heir = node.vote(3);
+    fill(node);
+    Stream& stream = node.manager->node_log().pool().stream();
+    for (const Tid& tid : {heir, first}) {
+        while (node.manager->node_log().add_metadata(node::kAddress, log_test::pattern(1, 8)))
+            continue;
+        const Lsn before = stream.appended();
+        end(tid);
+        EXPECT_GT(stream.appended(), before);
+    }
+    EXPECT_TRUE(node.manager->machine().transactions().empty());
+}
+
 // Both are gone.
 TEST_P(Owing, AnOperatorWritesOffWhoKeepsTheLog) {
     for (const int owed : {50, 1000}) {
