@@ -4,6 +4,8 @@
 #include <cstdint>
 #include <cstring>
 #include <initializer_list>
+#include <optional>
+#include <utility>
 
 namespace cinnabar {
 
@@ -11,6 +13,9 @@ namespace {
 
 enum class MaskOwner : uint8_t { unknown, library, program };
 constinit thread_local MaskOwner mask_owner = MaskOwner::unknown;
+constinit thread_local bool is_in_batch = false;
+// The mask of the program that a thread of the library has at present.
+constinit thread_local std::optional<uint64_t> borrowed_mask;
 
 // Linux has 64 signals, which are the first word of a sigset_t.
 constinit std::atomic<uint64_t> blocked_by_program = 0;
@@ -31,6 +36,12 @@ MaskOwner owner_of(const sigset_t& mask) {
 bool has_mask_of_library() {
     if (mask_owner == MaskOwner::unknown) mask_owner = owner_of(mask_of_thread());
     return mask_owner == MaskOwner::library;
+}
+
+void restore_mask_of_library() {
+    if (!std::exchange(borrowed_mask, std::nullopt)) return;
+    const sigset_t mask = mask_of_library();
+    ::pthread_sigmask(SIG_SETMASK, &mask, nullptr);
 }
 
 }  // namespace
@@ -58,18 +69,27 @@ void ProgramSignals::note_first_mask() {
 
 ProgramSignals::ProgramSignals() : is_switched_(has_mask_of_library()) {
     if (!is_switched_) return;
+    mask_owner = MaskOwner::program;
     const uint64_t blocked = blocked_by_program;
+    if (std::exchange(borrowed_mask, blocked) == blocked) return;
     sigset_t mask = {};
     std::memcpy(&mask, &blocked, sizeof blocked);
     ::pthread_sigmask(SIG_SETMASK, &mask, nullptr);
-    mask_owner = MaskOwner::program;
 }
 
 ProgramSignals::~ProgramSignals() {
     if (!is_switched_) return;
-    const sigset_t mask = mask_of_library();
-    ::pthread_sigmask(SIG_SETMASK, &mask, nullptr);
     mask_owner = MaskOwner::library;
+    if (!is_in_batch) restore_mask_of_library();
+}
+
+ProgramSignals::Batch::Batch()
+    : is_outermost_(has_mask_of_library() && !std::exchange(is_in_batch, true)) {}
+
+ProgramSignals::Batch::~Batch() {
+    if (!is_outermost_) return;
+    is_in_batch = false;
+    restore_mask_of_library();
 }
 
 }  // namespace cinnabar

@@ -15,6 +15,19 @@ class ProgramSignals {
     // The same, unless a mask has been noted.
     static void note_first_mask();
 
+    // A switch of the mask costs two system calls. While this exists, the thread keeps the
+    // program's mask from one ProgramSignals to the next. It must end before the thread is idle.
+    class Batch {
+      public:
+        Batch();
+        Batch(const Batch&) = delete;
+        Batch& operator=(const Batch&) = delete;
+        ~Batch();
+
+      private:
+        const bool is_outermost_;
+    };
+
     ProgramSignals();
     ProgramSignals(const ProgramSignals&) = delete;
     ProgramSignals& operator=(const ProgramSignals&) = delete;

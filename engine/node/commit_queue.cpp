@@ -6,6 +6,7 @@
 
 #include "base/blocking.hpp"
 #include "base/check.hpp"
+#include "base/program_signals.hpp"
 #include "cinnabar/node.hpp"
 
 namespace cinnabar::node {
@@ -52,6 +53,7 @@ void CommitQueue::start_server() {
 }
 
 void CommitQueue::serve() {
+    const ProgramSignals::Batch until_idle;
     const BlockingHook outer = std::exchange(before_blocking, [] {
         if (CommitQueue* const queue = std::exchange(served_queue, nullptr)) {
             const std::lock_guard lock(queue->mutex_);

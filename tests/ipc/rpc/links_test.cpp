@@ -191,7 +191,8 @@ TEST_P(Links, NoThreadOfANodeTakesTheProgramsSignals) {
         const Attachment attached(transaction.tid());
         must(client->rpc->call(server->address, "put", "value"));
         must(transaction.commit());
-        EXPECT_TRUE(std::ranges::includes(before, threads_that_take_it()));
+        // The handler's thread has the program's mask until it is idle.
+        EXPECT_TRUE(soon([&] { return std::ranges::includes(before, threads_that_take_it()); }));
     });
 }
 
