@@ -26,9 +26,11 @@ Place place_from_environment() {
 
 }  // namespace
 
-void crash_place(std::string_view verb, std::string_view what) {
+std::atomic<bool> detail::may_have_crash_place = true;
+
+void detail::pass_crash_place(std::string_view verb, std::string_view what) {
     static Place place = place_from_environment();
-    if (place.name.empty()) return;
+    if (place.name.empty()) return may_have_crash_place.store(false);
     const bool is_here = what.empty()
                              ? place.name == verb
                              : place.name.size() == verb.size() + 1 + what.size() &&

@@ -6,12 +6,21 @@
 // Without the variable a place costs a look at a flag.
 #pragma once
 
+#include <atomic>
 #include <string_view>
 
 namespace cinnabar {
 
+namespace detail {
+extern std::atomic<bool> may_have_crash_place;  // It is true until the variable has been read.
+void pass_crash_place(std::string_view verb, std::string_view what);
+}  // namespace detail
+
 // What is about to be done, or has been: "force", "forced", "send voted", "sent voted".
 // engine/doc/internals/TESTING.md lists them.
-void crash_place(std::string_view verb, std::string_view what = {});
+inline void crash_place(std::string_view verb, std::string_view what = {}) {
+    if (detail::may_have_crash_place.load(std::memory_order_relaxed)) [[unlikely]]
+        detail::pass_crash_place(verb, what);
+}
 
 }  // namespace cinnabar
