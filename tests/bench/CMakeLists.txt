@@ -41,3 +41,17 @@ if(TARGET cinnabar_program)    # It builds that program, which other tests must 
     set_tests_properties(bench.figures PROPERTIES RUN_SERIAL ON TIMEOUT 300
                          ENVIRONMENT PYTHONPATH=${cinnabar_SOURCE_DIR}/bench/figures)
 endif()
+
+if(TARGET cinnabar::rpc)
+    add_executable(cinnabar_budget budget_program.cpp)
+    target_link_libraries(cinnabar_budget PRIVATE cinnabar_flags cinnabar::rpc cinnabar::services)
+endif()
+# Other builds have other counts.
+find_program(CINNABAR_VALGRIND valgrind)
+if(CINNABAR_VALGRIND AND TARGET cinnabar::rpc AND NOT CINNABAR_SANITIZE AND CMAKE_UNITY_BUILD
+   AND CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo" AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU"
+   AND CINNABAR_PROCESSOR STREQUAL "x86_64")
+    add_test(NAME bench.budget COMMAND ${Python3_EXECUTABLE} -B
+             ${CMAKE_CURRENT_SOURCE_DIR}/budget_test.py $<TARGET_FILE:cinnabar_budget>)
+    set_tests_properties(bench.budget PROPERTIES TIMEOUT 300)
+endif()
