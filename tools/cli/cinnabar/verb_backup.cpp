@@ -142,7 +142,7 @@ struct BackupVerb {
         std::string verdict =
             "the newest point of '" + folder + "', " + time_text(report->newest_point) + ", ";
         if (!report->is_behind)
-            verdict += "has all of the pool";
+            verdict += "has all of the pool; --verify checks its files";
         else if (!lag)
             verdict += "is behind the pool, and the clock was set back since the last backup";
         else
