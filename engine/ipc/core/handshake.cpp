@@ -1,5 +1,6 @@
 #include "ipc/core/handshake.hpp"
 
+#include <algorithm>
 #include <string>
 
 #include "ipc/core/mutant.hpp"
@@ -31,6 +32,8 @@ v1::Packet hello_of(const Peer& self, uint64_t session) {
     if (self.restored) hello.set_restored(*self.restored);
     hello.set_pool(self.pool);
     hello.set_file(self.file);
+    for (const uint64_t run : self.runs)
+        if (run != 0) hello.add_runs(run);
     return packet;
 }
 
@@ -47,6 +50,9 @@ Result<Peer> read_hello(const v1::Packet& packet) {
                          std::to_string(kVersionMin) + " to " + std::to_string(kVersionMax));
     const auto life = decode(hello.life());
     if (!life) return malformed("invalid node id");
+    PoolRuns runs = {};
+    std::copy_n(hello.runs().begin(), std::min<size_t>(hello.runs().size(), runs.size()),
+                runs.begin());
     return Peer{.life = *life,
                 .can_coordinate = hello.can_coordinate() && life->node.has_log(),
                 .session = hello.session(),
@@ -57,7 +63,8 @@ Result<Peer> read_hello(const v1::Packet& packet) {
                 .takes_calls = hello.takes_calls(),
                 .restored = hello.has_restored() ? std::optional(hello.restored()) : std::nullopt,
                 .pool = hello.pool(),
-                .file = hello.file()};
+                .file = hello.file(),
+                .runs = runs};
 }
 
 }  // namespace cinnabar::ipc

@@ -56,7 +56,7 @@ void Peers::open(node::Manager& manager, Executor& executor, Setup setup) {
     setup_ = std::move(setup);
     outbox_.emplace(manager.life().node, std::bind_front(&Host::post, &host_),
                     std::bind_front(&Peers::introduce, this));
-    pools_.emplace(manager.node_log());
+    setup_.self.runs = pools_.emplace(manager.node_log()).begin_run(setup_.self);
     core_.emplace(setup_.self, setup_.peers_only, static_cast<SessionEffects&>(*this));
     core_->routes().open(setup_.addresses, logged);
 }

@@ -83,6 +83,23 @@ TEST_P(Membership, AnotherPoolAcknowledgesNoCommit) {
     expect_shard_to_get("1");
 }
 
+TEST_P(Membership, AnEarlierCloneAcknowledgesNoCommitButAMovedPoolDoes) {
+    shard_.reset();
+    std::filesystem::copy_file(pool_of(kShard), pool_of(kTwinOfShard));
+    shard_ = start(kShard, {});
+    restart_front();
+    must(front_->rpc->wait_for(shard_->address, milliseconds(60'000)));
+    leave_shard_in_doubt(true);
+    front_.reset();
+    start(kShard, {}).reset();
+    std::filesystem::copy_file(pool_of(kShard), file_at("moved"));
+    std::filesystem::rename(file_at("moved"), pool_of(kShard));
+    restart_front();
+    const auto twin = start_twin(kTwinOfShard, {});
+    expect_refusals_and_one_alarm(*front_);
+    expect_shard_to_get("1");
+}
+
 TEST_P(Membership, AnotherPoolPresumesNoAbort) {
     leave_shard_in_doubt(true);
     front_.reset();
