@@ -91,6 +91,18 @@ TEST_P(AsyncLocks, ACommitDoesNotOvertakeAWaitingWrite) {
     EXPECT_TRUE(store_.data.empty());
 }
 
+TEST_P(AsyncLocks, ACommitDoesNotOvertakeTheLockOfAReadBeforeAWrite) {
+    const Transaction holder = node_->begin();
+    must(store_.put(holder.tid(), "credit", "0"));
+    Transaction transfer = node_->begin(), other = node_->begin();
+    write(transfer, "debit", "1");
+    lock(transfer, "credit", LockMode::exclusive);
+    EXPECT_EQ(code_of(transfer.commit()), Errc::aborted);
+    EXPECT_TRUE(store_.data.empty());
+    lock(other, "credit", LockMode::exclusive).cancel();
+    must(other.commit());
+}
+
 TEST_P(AsyncLocks, ATransactionCommitsAtOnceAfterItHasCancelledAWrite) {
     const Transaction holder = node_->begin();
     must(store_.put(holder.tid(), "key", "0"));

@@ -235,7 +235,7 @@ void LockQueue::release(const Tid& tid) {
         freed.push_back(waiter.lock);
         dismiss(waiter, fail(Errc::aborted, "transaction " + text_of(tid) +
                                                 " ended while it waited for a lock, by its "
-                                                "deadline or an abort"));
+                                                "deadline or its owner"));
     }
     grant_waiters(freed);
 }

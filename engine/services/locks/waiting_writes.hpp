@@ -1,6 +1,6 @@
 // The writes that wait for a lock or for log space. They hold no enlistment meanwhile, so only the
 // participant's vote can keep their transactions from committing without them. Any thread may use
-// it.
+// it. A request for an exclusive lock announces a write, and counts as one.
 #pragma once
 
 #include <atomic>
@@ -8,6 +8,8 @@
 #include <set>
 #include <utility>
 
+#include "base/waits.hpp"
+#include "cinnabar/node.hpp"
 #include "cinnabar/result.hpp"
 #include "cinnabar/tid.hpp"
 
@@ -63,6 +65,31 @@ class WaitingWrites {
     std::atomic<bool> is_empty_ = true;
     std::mutex mutex_;
     std::multiset<Tid> transactions_;
+};
+
+// An asynchronous caller cancels this in the place of the wait. Its transaction can then commit
+// at once, although the wait ends only in a later task.
+class AsyncWrite final : public detail::Waiter {
+  public:
+    AsyncWrite(WaitingWrites& all, const Tid& tid, PendingWait wait, const Result<Work>& enlisted)
+        : entry_(all, tid), wait_(std::move(wait)) {
+        if (enlisted) entry_.begin();
+    }
+
+    void end(const Result<void>& result) {
+        const std::lock_guard lock(mutex_);
+        entry_.end(result);
+    }
+
+  private:
+    void interrupt(Why why) override {
+        wait_.cancel();
+        end(fail(error_for(why)));
+    }
+
+    std::mutex mutex_;
+    WaitingWrites::Entry entry_;
+    const PendingWait wait_;
 };
 
 }  // namespace cinnabar::services
