@@ -98,8 +98,8 @@ endfunction()
 set(cost_long 1000)
 
 # Tests of the code, which also run under sanitizers.
-set(folders base os format medium pool log raft node services backup ipc crashkit/sim bench
-    property commit verify/commit verify/session verify/log crashkit/crash crashkit/directory
+set(folders base os wait locks format medium pool log raft node services backup ipc crashkit/sim
+    bench property commit verify/commit verify/session verify/log crashkit/crash crashkit/directory
     bindings libraft fuzz)
 list(APPEND folders verify/raft cli)
 if(CINNABAR_SANITIZE MATCHES fuzzer)

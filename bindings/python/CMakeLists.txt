@@ -29,8 +29,8 @@ target_link_options(cinnabar_python
 # The plug-in (native/rpc.cpp) has no engine of its own. So it takes the files of its libraries, and
 # not their targets, which would bring the engine with them.
 if(TARGET cinnabar_c_rpc_objects)
-    set_property(TARGET cinnabar_python PROPERTY LINK_LIBRARY_OVERRIDE
-        WHOLE_ARCHIVE,cinnabar_base,cinnabar_seam,cinnabar_os,cinnabar_commit,cinnabar_node)
+    string(JOIN ,cinnabar_ whole WHOLE_ARCHIVE base seam os wait locks commit node)
+    set_property(TARGET cinnabar_python PROPERTY LINK_LIBRARY_OVERRIDE ${whole})
     add_library(cinnabar_python_plugin MODULE $<TARGET_OBJECTS:cinnabar_c_rpc_objects>)
     set_target_properties(cinnabar_python_plugin PROPERTIES PREFIX "" OUTPUT_NAME _rpc_plugin
         LIBRARY_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/cinnabar_log LINKER_LANGUAGE CXX

@@ -11,5 +11,5 @@ cinnabar_room(log
             space/copy_index.cpp space/grower.cpp space/holder.cpp space/reserved_space.cpp
             write/forcer.cpp write/page_preparer.cpp write/record_writer.cpp
             write/writable_stream.cpp
-    USES pool
+    USES pool wait
     LIBRARIES Threads::Threads)

@@ -4,10 +4,10 @@
 #include <string>
 #include <utility>
 
-#include "base/blocking.hpp"
 #include "base/check.hpp"
 #include "base/program_signals.hpp"
 #include "cinnabar/node.hpp"
+#include "wait/blocking.hpp"
 
 namespace cinnabar::node {
 

@@ -6,9 +6,9 @@
 #include <string>
 #include <vector>
 
-#include "base/waits.hpp"
 #include "node/driver.hpp"
 #include "node/peer_table.hpp"
+#include "wait/waits.hpp"
 
 namespace cinnabar::node {
 

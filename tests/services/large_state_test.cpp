@@ -3,8 +3,8 @@
 #include "cinnabar/retry.hpp"
 #include "examples/large_store.hpp"
 
-#include "base/lock_list.hpp"
 #include "fixture.hpp"
+#include "locks/lock_list.hpp"
 
 namespace cinnabar::services_test {
 namespace {

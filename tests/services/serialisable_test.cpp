@@ -3,9 +3,9 @@
 #include <array>
 #include <random>
 
-#include "base/handler_turns.hpp"
 #include "cinnabar/retry.hpp"
 #include "fixture.hpp"
+#include "locks/handler_turns.hpp"
 #include "services/locks/lock_manager.hpp"
 
 namespace cinnabar::services_test {

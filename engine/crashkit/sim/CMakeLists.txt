@@ -53,8 +53,8 @@ target_compile_definitions(cinnabar_hooked_checksum PRIVATE CINNABAR_HOOKS)
 # them ahead of everything plain, and no plain library of the engine but the simulator comes behind.
 add_library(cinnabar_hooked OBJECT EXCLUDE_FROM_ALL
     ../../base/check.cpp ../../base/escape.cpp ../../base/fork_guard.cpp ../../base/result.cpp
-    ../../base/blocking.cpp ../../base/completion.cpp ../../base/memory_shortage.cpp
-    ../../base/program_signals.cpp ../../base/task_queue.cpp ../../base/waits.cpp
+    ../../wait/blocking.cpp ../../wait/completion.cpp ../../base/memory_shortage.cpp
+    ../../base/program_signals.cpp ../../wait/task_queue.cpp ../../wait/waits.cpp
     ../../base/thread_slot.cpp ../../seam/site.cpp
     ../../format/codec.cpp ../../format/verdict.cpp
     ../../pool/catalogue/superblock.cpp ../../pool/catalogue/tables.cpp

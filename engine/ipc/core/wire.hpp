@@ -11,10 +11,10 @@
 #include <string_view>
 #include <tuple>
 
-#include "base/handler_turns.hpp"
 #include "commit/protocol.hpp"
 #include "ipc/core/proto_bytes.hpp"
 #include "ipc/peer.pb.h"
+#include "locks/handler_turns.hpp"
 #include "node/transport_types.hpp"
 
 namespace cinnabar::ipc {

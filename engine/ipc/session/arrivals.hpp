@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "base/waits.hpp"
+#include "wait/waits.hpp"
 
 namespace cinnabar::ipc {
 

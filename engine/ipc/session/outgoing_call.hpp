@@ -8,8 +8,8 @@
 #include <optional>
 #include <string>
 
-#include "base/waits.hpp"
 #include "ipc/core/wire.hpp"
+#include "wait/waits.hpp"
 
 namespace cinnabar::ipc {
 

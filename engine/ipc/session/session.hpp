@@ -11,8 +11,8 @@
 #include <string>
 #include <string_view>
 
-#include "base/completion.hpp"
 #include "ipc/tls/pem_files.hpp"
+#include "wait/completion.hpp"
 
 namespace cinnabar::ipc {
 

@@ -3,7 +3,7 @@
 
 #include <functional>
 
-#include "base/completion.hpp"
+#include "wait/completion.hpp"
 
 namespace cinnabar::ipc {
 

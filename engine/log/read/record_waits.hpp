@@ -7,9 +7,9 @@
 #include <map>
 #include <optional>
 
-#include "base/waits.hpp"
 #include "log/read/reader_core.hpp"
 #include "seam/executor.hpp"
+#include "wait/waits.hpp"
 
 namespace cinnabar::log {
 

@@ -12,7 +12,7 @@
 #include <stdexcept>
 
 #include "base/check.hpp"
-#include "base/handler_turns.hpp"
+#include "locks/handler_turns.hpp"
 #include "os/file_lock.hpp"
 #include "services/files/file_view.hpp"
 #include "services/locks/lock_manager.hpp"

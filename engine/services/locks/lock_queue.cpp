@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/check.hpp"
-#include "base/lock_list.hpp"
+#include "locks/lock_list.hpp"
 
 namespace cinnabar::services {
 

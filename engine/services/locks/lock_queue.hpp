@@ -17,7 +17,7 @@
 #include <unordered_map>
 #include <unordered_set>
 
-#include "base/granted_locks.hpp"
+#include "locks/granted_locks.hpp"
 
 namespace cinnabar::services {
 

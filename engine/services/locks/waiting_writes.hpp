@@ -8,10 +8,10 @@
 #include <set>
 #include <utility>
 
-#include "base/waits.hpp"
 #include "cinnabar/node.hpp"
 #include "cinnabar/result.hpp"
 #include "cinnabar/tid.hpp"
+#include "wait/waits.hpp"
 
 namespace cinnabar::services {
 

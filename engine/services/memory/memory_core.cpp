@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "base/check.hpp"
-#include "base/handler_turns.hpp"
+#include "locks/handler_turns.hpp"
 #include "services/log_space.hpp"
 #include "services/state/state_format.hpp"
 

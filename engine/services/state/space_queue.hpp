@@ -9,7 +9,7 @@
 #include <memory>
 #include <mutex>
 
-#include "base/waits.hpp"
+#include "wait/waits.hpp"
 
 namespace cinnabar::services {
 

@@ -18,8 +18,8 @@
 
 #include "base/byte_buffer.hpp"
 #include "base/coding.hpp"
-#include "base/lock_list.hpp"
 #include "cinnabar/logged_state.hpp"
+#include "locks/lock_list.hpp"
 
 namespace cinnabar::services {
 

@@ -14,8 +14,8 @@
 #include <tuple>
 #include <vector>
 
-#include "base/lock_list.hpp"
 #include "cinnabar/logged_state.hpp"
+#include "locks/lock_list.hpp"
 
 namespace cinnabar::services {
 

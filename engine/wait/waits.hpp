@@ -17,10 +17,10 @@
 #include <string>
 #include <utility>
 
-#include "base/completion.hpp"
+#include "wait/completion.hpp"
 #include "base/fork_guard.hpp"
 #include "base/spare_nodes.hpp"
-#include "base/task_queue.hpp"
+#include "wait/task_queue.hpp"
 #include "cinnabar/result.hpp"
 #include "cinnabar/wait.hpp"
 

@@ -1,10 +1,10 @@
-#include "base/handler_turns.hpp"
+#include "locks/handler_turns.hpp"
 
 #include <algorithm>
 #include <condition_variable>
 #include <utility>
 
-#include "base/blocking.hpp"
+#include "wait/blocking.hpp"
 #include "base/check.hpp"
 
 namespace cinnabar {

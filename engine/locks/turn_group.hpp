@@ -12,8 +12,8 @@
 #include <variant>
 #include <vector>
 
-#include "base/granted_locks.hpp"
-#include "base/lock_list.hpp"
+#include "locks/granted_locks.hpp"
+#include "locks/lock_list.hpp"
 
 namespace cinnabar {
 

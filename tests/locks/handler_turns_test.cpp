@@ -1,5 +1,5 @@
 // What a node keeps for handlers at other nodes. The tests of ipc cover the waits.
-#include "base/handler_turns.hpp"
+#include "locks/handler_turns.hpp"
 
 #include <gtest/gtest.h>
 

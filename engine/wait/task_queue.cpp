@@ -1,4 +1,4 @@
-#include "base/task_queue.hpp"
+#include "wait/task_queue.hpp"
 
 #include <algorithm>
 #include <utility>

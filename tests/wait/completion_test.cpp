@@ -1,5 +1,5 @@
 // Tests that a Completion wakes its thread, and counts it exactly.
-#include "base/completion.hpp"
+#include "wait/completion.hpp"
 
 #include <gtest/gtest.h>
 

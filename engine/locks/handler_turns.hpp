@@ -26,8 +26,8 @@
 
 #include "base/shards.hpp"
 #include "base/tid_map.hpp"
-#include "base/turn_group.hpp"
-#include "base/waits.hpp"
+#include "locks/turn_group.hpp"
+#include "wait/waits.hpp"
 
 namespace cinnabar {
 

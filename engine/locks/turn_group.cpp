@@ -1,4 +1,4 @@
-#include "base/turn_group.hpp"
+#include "locks/turn_group.hpp"
 
 #include <algorithm>
 #include <utility>

@@ -1,4 +1,4 @@
-#include "base/blocking.hpp"
+#include "wait/blocking.hpp"
 
 namespace cinnabar {
 

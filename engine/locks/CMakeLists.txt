@@ -1,0 +1,1 @@
+cinnabar_room(locks SOURCES handler_turns.cpp turn_group.cpp USES wait)

@@ -1,0 +1,1 @@
+cinnabar_test(wait SOURCES completion_test.cpp LIBRARIES wait)
