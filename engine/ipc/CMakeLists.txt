@@ -25,11 +25,11 @@ ipc_objects(cinnabar_rpc_core
     core/relay.cpp core/route.cpp core/routes.cpp core/sessions.cpp core/wire.cpp)
 ipc_objects(cinnabar_rpc_objects
     connected.cpp grpc_host.cpp rpc_node.cpp
-    session/action_runner.cpp session/call_channel.cpp session/call_server.cpp
+    session/call_channel.cpp session/call_server.cpp
     session/call_tags.cpp session/hand_overs.cpp session/inbox.cpp session/orders.cpp
     session/incoming_call.cpp session/outgoing_call.cpp session/outbox.cpp
     session/peers.cpp session/direct_orders.cpp session/known_pools.cpp
-    link/packet_stream.cpp link/carrier.cpp link/connection.cpp link/dispatcher.cpp
+    link/packet_stream.cpp link/carrier.cpp link/connection.cpp
     link/tunnel.cpp link/connector.cpp link/direct_link.cpp link/ucx_control.cpp
     link/ucx_memory.cpp tls/seal.cpp
     etcd/etcd_client.cpp etcd/etcd_quota.cpp etcd/etcd_register.cpp etcd/register_driver.cpp

@@ -1,5 +1,5 @@
 cinnabar_room(log
-    SOURCES log.cpp log_core.cpp log_core_mirrored.cpp mirror.cpp parallel.cpp threads.cpp
+    SOURCES log.cpp log_core.cpp log_core_mirrored.cpp mirror.cpp parallel.cpp
             backup/archive.cpp backup/archiver.cpp backup/copy.cpp backup/copy_pool.cpp
             backup/pool_source.cpp backup/restore.cpp backup/runs.cpp backup/same_history.cpp
             backup/survey.cpp

@@ -4,7 +4,7 @@ cinnabar_room(node
             outcome_space.cpp admission.cpp breadcrumbs.cpp
             errors.cpp node.cpp node_pool.cpp opening.cpp operators.cpp peer_table.cpp remote.cpp
             records.cpp recovery.cpp relocation.cpp status.cpp trail.cpp
-            checkpoints.cpp commit_queue.cpp last_checkpoint.cpp state_stream.cpp
+            checkpoints.cpp force_queue.cpp last_checkpoint.cpp state_stream.cpp
             sharded_machine.cpp tid_allocator.cpp local_path.cpp space_reclaimer.cpp
             reporter.cpp restore_check.cpp metric_families.cpp
     USES commit log

@@ -1,5 +1,4 @@
 #include "node/opening.hpp"
-#include "log/threads.hpp"
 
 #include <sys/random.h>
 
@@ -9,6 +8,7 @@
 
 #include "base/check.hpp"
 #include "base/program_signals.hpp"
+#include "wait/rounds.hpp"
 
 namespace cinnabar::node {
 
@@ -39,8 +39,8 @@ Manager::Setup setup_for(const Surroundings& surroundings) {
     if (surroundings.transport == nullptr) setup.surroundings.transport = &no_transport;
     if (surroundings.executor == nullptr) {
         ProgramSignals::note_mask();
-        setup.threads = std::make_unique<log::Threads>();
-        setup.surroundings.executor = setup.threads.get();
+        if (!surroundings.rounds) setup.surroundings.rounds = std::make_shared<Rounds>();
+        setup.surroundings.executor = setup.surroundings.rounds.get();
     }
     return setup;
 }

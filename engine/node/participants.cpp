@@ -20,6 +20,7 @@ struct Manager::ServiceAccess {
         return service.vote(
             Question(gate, prepare.tid, prepare.service, prepare.request, prepare.is_early));
     }
+    static bool may_block(const Service* service) { return service->may_block_event_loop(); }
     static void end(Service& service, const Tid& tid, Ending how) { service.end(tid, how); }
     static Result<void> checkpoint_for_space(Service& service) {
         return service.checkpoint_for_space();
@@ -63,6 +64,10 @@ Result<void> Participants::register_all() {
     for (Service& service : resources_.keepers())
         if (auto done = add(service); !done) return done;
     return {};
+}
+
+bool Participants::may_block_event_loop() const {
+    return std::ranges::any_of(options_.services, Access::may_block);
 }
 
 Result<void> Participants::validate(Service& service) const {

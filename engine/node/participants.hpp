@@ -46,6 +46,8 @@ class Participants {
     // The participant must be registered.
     bool keeps_records(ServiceId id) const;
     size_t record_keepers() const { return record_keepers_; }
+    // True if Service::may_block_event_loop is for one of the program's services.
+    bool may_block_event_loop() const;
     // True if the pool has records of a participant that the node runs without.
     bool is_any_absent() const;
     // Names those that hold the log from below this LSN, and the remedy. It is empty without any.

@@ -50,12 +50,11 @@ void ThreadSet::start(std::function<void()> body) {
     threads_.emplace_back(std::move(body));
 }
 
-void ThreadSet::leave(std::unique_lock<std::mutex>& lock) {
+std::thread ThreadSet::leave() {
     const auto own = std::ranges::find(threads_, std::this_thread::get_id(), &std::thread::get_id);
     std::thread previous = std::exchange(last_to_leave_, std::move(*own));
     threads_.erase(own);
-    lock.unlock();
-    if (previous.joinable()) previous.join();
+    return previous;
 }
 
 void ThreadSet::join() {

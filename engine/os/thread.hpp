@@ -50,8 +50,9 @@ class ThreadSet {
     size_t size() const { return threads_.size(); }
     // The thread blocks the program's signals. It throws as std::thread does.
     void start(std::function<void()> body);
-    // Removes the calling thread, and releases the mutex. The thread must then return.
-    void leave(std::unique_lock<std::mutex>& lock);
+    // Removes the calling thread. That must release the mutex, join the result if it is joinable,
+    // and return.
+    std::thread leave();
     // Call it without the mutex, when no thread starts or leaves any more.
     void join();
 

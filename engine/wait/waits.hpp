@@ -17,12 +17,12 @@
 #include <string>
 #include <utility>
 
-#include "wait/completion.hpp"
 #include "base/fork_guard.hpp"
 #include "base/spare_nodes.hpp"
-#include "wait/task_queue.hpp"
 #include "cinnabar/result.hpp"
 #include "cinnabar/wait.hpp"
+#include "seam/executor.hpp"
+#include "wait/completion.hpp"
 
 namespace cinnabar::detail {
 
@@ -58,22 +58,25 @@ class Waiter : public std::enable_shared_from_this<Waiter> {
     bool is_reported_ = false;
 };
 
-// Any thread may call any method. The mutex is held during no call but those of the TaskQueue.
+// Any thread may call any method. The mutex is held during no call but those of the executor.
 class Waits {
   public:
     using Time = Waiter::Time;
     using Alarm = std::function<void(const std::string&)>;
 
-    Waits(TaskQueue::Executor executor, Alarm alarm)
-        : tasks_(std::move(executor)), alarm_(std::move(alarm)) {}
+    Waits(Executor& executor, Alarm alarm) : executor_(executor), alarm_(std::move(alarm)) {}
 
-    Time now() const { return tasks_.now(); }
+    Time now() const { return executor_.now(); }
     // A time that would overflow the clock is cut.
     Time deadline_after(std::optional<std::chrono::milliseconds> time) const;
     void run_at(Time when, std::function<void()> task) const {
-        tasks_.run_at(when, std::move(task));
+        executor_.post_at(when, Lane::completion, std::move(task));
     }
-    void run_soon(std::function<void()> task) const { run_at(now(), std::move(task)); }
+    void run_soon(std::function<void()> task) const {
+        executor_.post(Lane::completion, std::move(task));
+    }
+    // The program's event loop may run those two. This one is for a task that waits.
+    void run_in_thread(std::function<void()> task) const { executor_.run_soon(std::move(task)); }
     // Runs a completion of the program. An exception raises an alarm.
     template <class Done, class Value>
     void complete(const Done& done, Value&& result) const {
@@ -110,7 +113,7 @@ class Waits {
     void set_timer(Time when);  // The caller holds the mutex.
     void on_timer(Time when);
 
-    mutable TaskQueue tasks_;
+    Executor& executor_;
     const Alarm alarm_;
     std::mutex mutex_;
     std::condition_variable all_reported_;

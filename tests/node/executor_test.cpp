@@ -5,19 +5,17 @@
 #include <thread>
 
 #include "fixture.hpp"
-#include "log/threads.hpp"
+#include "wait/rounds.hpp"
 
 namespace cinnabar::node_test {
 namespace {
-
-using log::Threads;
 
 // At its end what is due has run, with all that this brought about; nothing else has.
 TEST(Executor, EndsWithWhatIsDue) {
     for (int round = 0; round < 200; ++round) {
         std::atomic<int> due{0}, later{0};
         {
-            Threads threads;
+            Rounds threads;
             const auto now = threads.now();
             threads.run_soon([&] {
                 ++due;
@@ -35,7 +33,7 @@ TEST(Executor, EndsWithWhatIsDue) {
 TEST(Executor, TasksMayWaitForOthersThatHaveNotBegun) {
     constexpr int kTasks = 150;
     std::latch all(kTasks);
-    Threads threads;
+    Rounds threads;
     for (int i = 0; i < kTasks; ++i) threads.run_soon([&] { all.arrive_and_wait(); });
     all.wait();
 }
@@ -44,7 +42,7 @@ TEST(Executor, RunsInTheOrderOfTime) {
     std::vector<int> order;
     std::mutex mutex;
     std::latch all(3);
-    Threads threads;
+    Rounds threads;
     const auto now = threads.now();
     for (const int i : {3, 1, 2})
         threads.run_at(now + milliseconds(30 * i), [&, i] {

@@ -95,6 +95,7 @@ class LoggedState : public Service {
     std::optional<Vote> vote(const Question& question) final;
     void end(const Tid& tid, Ending how) final;
     Result<void> checkpoint_for_space() final { return write_checkpoint(); }
+    bool may_block_event_loop() const noexcept override { return false; }
 
     template <class Visit>
     Result<void> read_with(const Tid& tid, const KeyRange& keys, LockMode mode, const Visit& visit);

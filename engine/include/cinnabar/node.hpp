@@ -242,6 +242,9 @@ class Service {
     // The node's destructor calls this while the log can still be written, also after a failed
     // open. An error raises an alarm.
     virtual Result<void> flush_before_node_closes() noexcept { return {}; }
+    // Whether vote() or end() may wait, as for a disk or another process. An event loop that leads
+    // (RpcNode::run_round) leaves the steps of commits to the node's threads if any service may.
+    virtual bool may_block_event_loop() const noexcept { return true; }
 
     // If the node has found the log low on space, returns when checkpoint_for_space() has run for
     // all services. Otherwise it only reads a flag. A writer that calls this before it appends

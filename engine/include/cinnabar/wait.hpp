@@ -4,8 +4,9 @@
 // Such a call takes a function `done`. If the call succeeds, `done` is called exactly once, with
 // the result of the blocking call of that name. After an error it is never called.
 //
-// Threads. `done` runs in a thread of the node, or up to eight deep within a call that says so. It
-// may make further calls, and block. It must not destroy the node. An exception raises an alarm.
+// Threads. `done` runs in a thread of the node, within RpcNode::run_round, or up to eight deep
+// within a call that says so. It may make further calls, and block. It must not destroy the node.
+// An exception raises an alarm.
 // Ownership. Destroying the node ends its waits with `unavailable`, and returns after their `done`.
 // In a forked child, `done` is not called, and cancel() does nothing.
 // Errors of each call: invalid_argument (an empty function); over_limit (kWaitsMax); unavailable

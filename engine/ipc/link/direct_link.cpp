@@ -112,17 +112,20 @@ class DirectLink::Parts {
         if (!thread_.joinable()) return;
         asio::post(context_, [this] { context_.stop(); });
         thread_.join();
-        const std::lock_guard lock(lifetime_->mutex);
+        std::unique_lock lock(lifetime_->mutex);
         lifetime_->has_ended = true;
         for (const auto& weak : connections_)
             if (const auto connection = weak.lock()) connection->end(kShuttingDown);
+        lock.unlock();
+        rounds_->await_quiet(lane_set(Lane::link, Lane::handler, Lane::callback));
     }
 
-    Dispatcher& dispatcher() { return dispatcher_; }
+    const std::shared_ptr<Rounds>& rounds() const { return rounds_; }
 
     Result<void> start() {
         check_connections();
-        return dispatcher_.start().map([this] {
+        return Rounds::with_poller().map([this](std::shared_ptr<Rounds> rounds) {
+            rounds_ = std::move(rounds);
             thread_ = os::new_thread([this] {
                 const OnMemoryShortage waits(OnMemoryShortage::wait);
                 context_.run();
@@ -244,7 +247,7 @@ class DirectLink::Parts {
     std::shared_ptr<Connection> make_connection(Session::Hearer& hearer,
                                                 const PacketStream::Options& options,
                                                 const Connection::OnRefusal& on_refusal) {
-        auto connection = std::make_shared<Connection>(dispatcher_, hearer, options, on_refusal);
+        auto connection = std::make_shared<Connection>(*rounds_, hearer, options, on_refusal);
         const std::lock_guard lock(lifetime_->mutex);
         connections_.push_back(connection);
         if (lifetime_->has_ended) connection->end(kShuttingDown);
@@ -303,7 +306,7 @@ class DirectLink::Parts {
     std::optional<Result<std::shared_ptr<UcxContext>>> ucx_;
     const std::shared_ptr<Lifetime> lifetime_ = std::make_shared<Lifetime>();
     std::list<std::weak_ptr<Connection>> connections_;  // The mutex of `lifetime_` guards it.
-    Dispatcher dispatcher_;
+    std::shared_ptr<Rounds> rounds_;
     asio::io_context context_;
     asio::steady_timer each_second_{context_};
     Acceptors acceptors_;
@@ -326,8 +329,8 @@ Result<std::unique_ptr<DirectLink>> DirectLink::start(const Trust& trust,
     }
 }
 
-Dispatcher& DirectLink::dispatcher() {
-    return parts_->dispatcher();
+const std::shared_ptr<Rounds>& DirectLink::rounds() const {
+    return parts_->rounds();
 }
 
 Result<void> DirectLink::check_ucx() {
@@ -352,8 +355,8 @@ std::unique_ptr<Dialer> DirectLink::dialer(const std::string& address, const std
 
 std::shared_ptr<Session> DirectLink::failed_session(Session::Hearer& hearer,
                                                     const std::string& why) {
-    auto session = std::make_shared<Connection>(parts_->dispatcher(), hearer,
-                                                PacketStream::Options(), nullptr);
+    auto session =
+        std::make_shared<Connection>(*parts_->rounds(), hearer, PacketStream::Options(), nullptr);
     session->end(why);
     return session;
 }

@@ -1,15 +1,18 @@
 // Opens and accepts the connections of the direct link. One thread runs Asio, which resolves names,
 // connects and accepts, and has each connection check every second that its other side is alive.
-// An established connection is read by the Dispatcher. Any thread may call any method.
+// An established connection is read in rounds. Any thread may call any method.
 #pragma once
 
 #include <functional>
 #include <memory>
 #include <string>
 
-#include "ipc/link/dispatcher.hpp"
 #include "ipc/session/session.hpp"
 #include "ipc/tls/trust.hpp"
+
+namespace cinnabar {
+class Rounds;
+}
 
 namespace cinnabar::ipc {
 
@@ -19,11 +22,11 @@ class DirectLink {
     static Result<std::unique_ptr<DirectLink>> start(const Trust& trust,
                                                      std::string ucx_transports = {});
     DirectLink(const DirectLink&) = delete;
-    // Ends the sessions that are left, and waits for all tasks. Their hearers must still exist.
+    // Ends the sessions that are left, and waits for their jobs. Their hearers must still exist.
     ~DirectLink();
 
-    // It runs the handlers and the actions of all links.
-    Dispatcher& dispatcher();
+    // The link starts them, and its node runs in them too.
+    const std::shared_ptr<Rounds>& rounds() const;
     // UCX is loaded by this call, or for the first ucx:// address. Errors: as UcxContext::open.
     Result<void> check_ucx();
     // The address has passed Trust::check_address. `name` is as for Trust::check_peer.

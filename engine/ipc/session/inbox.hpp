@@ -5,7 +5,6 @@
 #include <span>
 #include <string_view>
 
-#include "ipc/session/action_runner.hpp"
 #include "ipc/session/call_server.hpp"
 #include "ipc/session/hand_overs.hpp"
 
@@ -13,9 +12,8 @@ namespace cinnabar::ipc {
 
 class Inbox {
   public:
-    Inbox(Peers& peers, const CallTags& tags, CallServer& server, ActionRunner& runner,
-          HandOvers& hand_overs)
-        : peers_(peers), tags_(tags), server_(server), runner_(runner), hand_overs_(hand_overs) {}
+    Inbox(Peers& peers, const CallTags& tags, CallServer& server, HandOvers& hand_overs)
+        : peers_(peers), tags_(tags), server_(server), hand_overs_(hand_overs) {}
 
     // As Peers::Traffic.
     struct Traffic {
@@ -34,7 +32,6 @@ class Inbox {
     Peers& peers_;
     const CallTags& tags_;
     CallServer& server_;
-    ActionRunner& runner_;
     HandOvers& hand_overs_;
 };
 

@@ -5,7 +5,7 @@
 
 #include "base/memory_shortage.hpp"
 #include "base/refused_resource.hpp"
-#include "log/threads.hpp"
+#include "wait/rounds.hpp"
 
 namespace cinnabar::log {
 
@@ -63,15 +63,10 @@ Result<PendingWait> RecordWaits::start(ReaderCore& reader, std::chrono::nanoseco
 Result<void> RecordWaits::start_threads() {
     if (waits_) return {};
     return catch_refusal("wait for a record", [&]() -> Result<void> {
-        threads_ = std::make_unique<Threads>();
-        const auto run_at = [&threads = *threads_](Executor::Clock::time_point when,
-                                                   TaskQueue::Task task) {
-            threads.run_at(when, std::move(task));
-        };
-        waits_.emplace(TaskQueue::Executor{Executor::Clock::now, run_at},
-                       [](const std::string& what) {
-                           (void)std::fprintf(stderr, "cinnabar: %s\n", what.c_str());
-                       });
+        rounds_ = std::make_shared<Rounds>();
+        waits_.emplace(*rounds_, [](const std::string& what) {
+            (void)std::fprintf(stderr, "cinnabar: %s\n", what.c_str());
+        });
         return {};
     });
 }
@@ -88,10 +83,7 @@ void RecordWaits::look_after(const Source& source, uint64_t lsn) {
     const auto task = [this, source] { look(source); };
     const auto on_move = [weak = weak_from_this(), task](const Result<Lsn>&) {
         const OnMemoryShortage awaits_memory(OnMemoryShortage::wait);
-        const auto self = weak.lock();
-        if (!self) return;
-        const std::lock_guard lock(self->threads_mutex_);
-        if (self->threads_) self->waits_->run_soon(task);
+        if (const auto self = weak.lock()) self->waits_->run_soon(task);
     };
     if (!source.first->on_frontier_above(lsn, source.second, on_move))
         waits_->run_at(waits_->now() + kPollInterval, task);
@@ -126,9 +118,7 @@ void RecordWaits::close() {
     if (!waits_) return;
     lock.unlock();
     waits_->close();
-    std::unique_lock threads_lock(threads_mutex_);
-    const std::unique_ptr<Executor> threads = std::move(threads_);
-    threads_lock.unlock();
+    rounds_->close();
 }
 
 }  // namespace cinnabar::log

@@ -11,6 +11,10 @@
 #include "seam/executor.hpp"
 #include "wait/waits.hpp"
 
+namespace cinnabar {
+class Rounds;
+}
+
 namespace cinnabar::log {
 
 class RecordWaits : public std::enable_shared_from_this<RecordWaits> {
@@ -45,9 +49,7 @@ class RecordWaits : public std::enable_shared_from_this<RecordWaits> {
     std::map<Source, Watch> watches_;
     bool is_closed_ = false;
     std::optional<detail::Waits> waits_;
-    // A writer may report under the stream's lock, which readers take under `mutex_`.
-    std::mutex threads_mutex_;
-    std::unique_ptr<Executor> threads_;
+    std::shared_ptr<Rounds> rounds_;
 };
 
 }  // namespace cinnabar::log

@@ -8,7 +8,7 @@ detail::SteppedWait::Withdraw SpaceQueue::add(const detail::Waits& waits, Write 
                                               std::shared_ptr<detail::SteppedWait> wait) {
     const std::lock_guard lock(mutex_);
     entries_.emplace(++last_, Entry{std::move(write), std::move(wait), waits.now()});
-    if (!std::exchange(is_served_, true)) waits.run_soon([this, &waits] { serve(waits); });
+    if (!std::exchange(is_served_, true)) waits.run_in_thread([this, &waits] { serve(waits); });
     return [this, &waits, number = last_](const Error& error) {
         const std::lock_guard again(mutex_);
         if (const auto entry = entries_.extract(number))

@@ -1,6 +1,4 @@
 // Work that arrives together shares its force.
-#include "ipc/link/dispatcher.hpp"
-#include "ipc/session/action_runner.hpp"
 #include "linked.hpp"
 
 namespace cinnabar::ipc_test {
@@ -8,34 +6,6 @@ namespace {
 
 class OnADisk : public Rpc {};
 INSTANTIATE_TEST_SUITE_P(Ipc, OnADisk, testing::Values(log_test::kPage), log_test::medium_name);
-
-TEST_P(OnADisk, NoHandlerWaitsForTheForceOfItsVote) {
-    constexpr uint64_t kCalls = 20;
-    const auto server = start({});
-    node::Manager& manager = node::Manager::behind(server->rpc->node());
-    if (!manager.node_log().is_on_disk()) GTEST_SKIP() << "the folder is on no disk";
-    const NodeLife caller{{9}, 1};
-    std::vector<node::Actions> votes;
-    for (uint64_t call = 1; call <= kCalls; ++call) {
-        const commit::CallTag tag{{caller, call}, caller, manager.life(), 1, caller};
-        must(manager.remote().admit({tag, kLong}));
-        must(server->store.put(tag.tid, std::to_string(call), "value"));
-        votes.push_back(manager.remote().end_call(tag, EarlyVote::always));
-    }
-    const Stream& log = manager.node_log().pool().stream();
-    const uint64_t before = log.counters().fences;
-    for (node::Actions& vote : votes) EXPECT_FALSE(manager.driver().run_rounds(vote, true));
-    EXPECT_EQ(log.counters().fences, before);
-    {
-        std::optional<ipc::ActionRunner> runner;
-        ipc::Dispatcher dispatcher;
-        must(dispatcher.start());
-        runner.emplace(manager, dispatcher);
-        for (node::Actions& vote : votes) runner->post(std::move(vote));
-    }
-    EXPECT_EQ(log.counters().fences, before + 1);
-    EXPECT_EQ(log.durable(), log.appended());
-}
 
 TEST_P(OnADisk, ConcurrentTransfersAllCommit) {
     constexpr int kClients = 40, kTransfers = 5;

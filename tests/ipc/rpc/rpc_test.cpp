@@ -10,7 +10,6 @@
 #include <random>
 
 #include "ipc/link/backoff.hpp"
-#include "ipc/link/dispatcher.hpp"
 #include "ipc/link/packet_stream.hpp"
 #include "ipc/peer.pb.h"
 #include "linked.hpp"
@@ -198,57 +197,9 @@ TEST_P(Rpc, ALockHolderPassesAWindowThatIsFullOfItsWaiters) {
 }
 
 // The handlers block, and the test's own task stands for the outcome that would release them.
-TEST(Dispatcher, RefusesAHandlerRatherThanGiveItTheLastThreads) {
-    constexpr int kHandlers = 1030;
-    std::latch released(1), one_was_refused(1);
-    std::atomic<int> refused = 0;
-    ipc::Dispatcher dispatcher;
-    must(dispatcher.start());
-    for (int count = 0; count < kHandlers; ++count)
-        dispatcher.post_handler([&](bool has_thread) {
-            if (has_thread)
-                released.wait();
-            else if (refused++ == 0)
-                one_was_refused.count_down();
-        });
-    one_was_refused.wait();
-    EXPECT_LT(refused, kHandlers);
-    dispatcher.post([&] { released.count_down(); });
-}
-
 size_t thread_count() {
     return static_cast<size_t>(
         std::ranges::distance(std::filesystem::directory_iterator("/proc/self/task")));
-}
-
-// They stand for outcomes that wait for a checkpoint. The last one releases them.
-TEST(Dispatcher, BlockedTasksTakeThreadsSlowlyAndStillLetTheLastOneRun) {
-    constexpr int kTasks = 100;
-    std::latch released(1);
-    std::atomic<int> begun = 0;
-    const auto start = std::chrono::steady_clock::now();
-    ipc::Dispatcher dispatcher;
-    must(dispatcher.start());
-    for (int count = 0; count < kTasks; ++count) dispatcher.post([&] { ++begun, released.wait(); });
-    dispatcher.post([&] { released.count_down(); });
-    ASSERT_TRUE(soon([&] { return begun == kTasks; }));
-    EXPECT_GT(std::chrono::steady_clock::now() - start, milliseconds(200));
-}
-
-TEST(Dispatcher, AHandlerPassesTasksThatWaitForAThread) {
-    constexpr int kTasks = 1000;
-    std::latch released(1);
-    std::atomic<int> begun = 0, begun_before_handler = 0;
-    {
-        ipc::Dispatcher dispatcher;
-        must(dispatcher.start());
-        for (int i = 0; i < kTasks; ++i) dispatcher.post([&] { ++begun, released.wait(); });
-        dispatcher.post_handler([&](bool) {
-            begun_before_handler = begun.load();
-            released.count_down();
-        });
-    }
-    EXPECT_LT(begun_before_handler, kTasks / 2);
 }
 
 TEST_P(Rpc, TheThreadsOfABurstEndAgain) {

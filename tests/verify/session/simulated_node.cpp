@@ -15,7 +15,7 @@ SimulatedNode::SimulatedNode(SessionNetwork& network, Cluster& cluster, Member& 
       peers_(std::make_shared<ipc::Peers>(static_cast<ipc::Peers::Host&>(*this))) {
     const Options& options = network.options;
     tags_.open(member.manager(), [&](std::string_view) { return options.early_vote; });
-    server_.open(*this, runner_);
+    server_.open(*this);
     (void)server_.add_handler("job", RpcAsyncHandler(std::bind_front(&SimulatedNode::serve, this)));
     peers_->open(
         member.manager(), *this,
@@ -86,8 +86,8 @@ std::shared_ptr<ipc::Channel> SimulatedNode::on_session(
     cluster_.say(member_, {},
                  std::string("takes a ") + (session->is_relayed() ? "relayed" : "direct") +
                      " session with " + text_of(peer.life));
-    const auto channel = std::make_shared<ipc::CallChannel>(
-        session, peer, tags_, static_cast<ipc::Tasks&>(*this), 1 << 20);
+    const auto channel = std::make_shared<ipc::CallChannel>(session, peer, tags_,
+                                                            static_cast<Executor&>(*this), 1 << 20);
     const auto earlier = std::exchange(latest_[node], channel);
     if (session->is_relayed()) cluster_.take("relays a session");
     if (earlier && !earlier->has_ended()) {
@@ -124,7 +124,7 @@ void SimulatedNode::check() {
         if (!channel->is_idle()) violate("keeps a call with node " + text_of(node));
     }
     if (sessions != met_.size()) violate("has not told its manager of all its sessions");
-    if (open_calls_ != 0 || server_.has_handlers()) violate("has a call that has not ended");
+    if (open_calls_ != 0 || server_.has_handlers(false)) violate("has a call that has not ended");
 }
 
 // --- Calls and messages -------------------------------------------------------------------------

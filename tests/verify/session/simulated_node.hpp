@@ -19,7 +19,7 @@ namespace cinnabar::cluster {
 class SessionNetwork;
 
 // NOLINTNEXTLINE(cppcoreguidelines-virtual-class-destructor): the class is final.
-class SimulatedNode final : private ipc::Peers::Host, private ipc::Tasks, private Executor {
+class SimulatedNode final : private ipc::Peers::Host, private Executor {
   public:
     struct Options {
         EarlyVote early_vote = EarlyVote::leaf;
@@ -52,11 +52,7 @@ class SimulatedNode final : private ipc::Peers::Host, private ipc::Tasks, privat
     }
     uint64_t draw_key() override { return cluster_.world().random()() | 1; }
     void post(std::function<void()> task) override;
-    void post_next(std::function<void()> task) override { post(std::move(task)); }
-    void post_handler(std::function<void(bool)> handler) override {
-        post([handler = std::move(handler)] { handler(true); });
-    }
-    void wake_later(const Wakeups& /*sleepers*/) override {}
+    void post(Lane /*lane*/, std::function<void()> job) override { post(std::move(job)); }
     std::shared_ptr<ipc::Channel> on_session(const std::shared_ptr<ipc::Session>& session,
                                              const ipc::Peer& peer) override;
     Result<void> on_traffic(const ipc::Peers::Traffic& traffic, ipc::Heard& heard) override;
@@ -77,9 +73,8 @@ class SimulatedNode final : private ipc::Peers::Host, private ipc::Tasks, privat
     const std::shared_ptr<ipc::Peers> peers_;
     ipc::CallTags tags_{*peers_};
     ipc::CallServer server_{tags_};
-    ipc::ActionRunner runner_{member_.manager(), *this};
     ipc::HandOvers hand_overs_;
-    const ipc::Inbox inbox_{*peers_, tags_, server_, runner_, hand_overs_};
+    const ipc::Inbox inbox_{*peers_, tags_, server_, hand_overs_};
     std::deque<std::function<void()>> tasks_;
     size_t open_calls_ = 0;
     std::vector<std::weak_ptr<SimulatedLink>> links_;
