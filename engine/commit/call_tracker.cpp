@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/check.hpp"
+#include "commit/mutant.hpp"
 
 namespace cinnabar::commit {
 
@@ -88,6 +89,22 @@ bool CallTracker::has_released(NodeId node) const {
         return true;
     const auto received = std::ranges::find(report->heard, incarnation_, &Edge::node);
     return received != report->heard.end() && received->calls.includes(callee->calls);
+}
+
+bool CallTracker::has_only_prepared_leaves() const {
+    auto other_reports = reports_.end() - reports_.begin();
+    for (const Callee& callee : callees_) {
+        if (callee.calls.empty()) continue;
+        const Report* const report = reports_.find(callee.id());
+        if (report == nullptr || report->node != callee.node || report->vote != Vote::recoverable)
+            return false;
+        const bool covers_all = report->made.empty() && report->heard.size() == 1 &&
+                                report->heard.front().node == incarnation_ &&
+                                report->heard.front().calls == callee.calls;
+        if (!covers_all && !mutant(Mutant::short_calls_not_compared)) return false;
+        --other_reports;
+    }
+    return other_reports == 0 && open_calls_ == 0 && callers_.empty();
 }
 
 // Only a recoverable vote survives the loss of the voter. The exception is a former owner, which is

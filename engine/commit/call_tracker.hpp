@@ -57,6 +57,9 @@ class CallTracker {
     bool has_released(NodeId node) const;
     // Returns whether the loss of `peer` may lose work that this node's calls did there.
     bool has_calls_at_risk(const NodeLife& peer, bool is_former_owner) const;
+    // Returns whether this node can decide at once: no call is open, and each node at which a call
+    // has left something has called no other, and has voted recoverable on all its calls.
+    bool has_only_prepared_leaves() const;
 
     // Calls `visit` with each callee at which calls may have left something behind.
     template <class Visit>

@@ -11,29 +11,35 @@
 namespace cinnabar::commit {
 
 // X(name): every mutant once; the enumeration and the names come from this list.
-#define CNB_COMMIT_MUTANTS(X)                                                              \
-    X(none)                                                                                \
-    X(outcome_told_early)      /* before the commit record is durable */                   \
-    X(vote_given_early)        /* before the record that binds the voter is */             \
-    X(acknowledged_early)      /* before the voter's own note of the outcome is */         \
-    X(debts_forgotten)         /* by the first acknowledgement */                          \
-    X(calls_not_compared)      /* a vote counts, whatever calls it speaks of */            \
-    X(restart_not_noticed)     /* a vote of a later life counts for calls of an earlier */ \
-    X(vote_stays_valid)        /* though new work has come since */                        \
-    X(vote_not_withdrawn)      /* on record, when new work comes */                        \
-    X(prepared_gives_up)       /* when its deadline passes */                              \
-    X(named_early)             /* the coordinator, before it knows the transaction */      \
-    X(forgotten_means_aborted) /* also to who has no log, and was given up */              \
-    X(written_off_and_lied_to) /* when it comes back: it hears that it has aborted */      \
-    X(copy_is_believed)        /* that it holds all that the pool held */                  \
-    X(told_undecided)          /* before the register has answered */                      \
-    X(abort_not_kept)          /* by the register: a late request would commit */          \
-    X(register_not_asked)      /* by who is bound, and whose coordinator is away */        \
-    X(owner_not_told_first)    /* of a commit that is not logged */                        \
-    X(abort_not_passed_on)     /* to the callees of a node that votes to abort */          \
-    X(late_call_admitted)      /* after its caller has reported the end */                 \
-    X(former_owner_forgotten)  /* and what it called */                                    \
-    X(caller_released)         /* when it has only read: nobody else knows whom it called */
+#define CNB_COMMIT_MUTANTS(X)                                                                \
+    X(none)                                                                                  \
+    X(outcome_told_early)      /* before the commit record is durable */                     \
+    X(vote_given_early)        /* before the record that binds the voter is */               \
+    X(acknowledged_early)      /* before the voter's own note of the outcome is */           \
+    X(debts_forgotten)         /* by the first acknowledgement */                            \
+    X(calls_not_compared)      /* a vote counts, whatever calls it speaks of */              \
+    X(restart_not_noticed)     /* a vote of a later life counts for calls of an earlier */   \
+    X(vote_stays_valid)        /* though new work has come since */                          \
+    X(vote_not_withdrawn)      /* on record, when new work comes */                          \
+    X(prepared_gives_up)       /* when its deadline passes */                                \
+    X(named_early)             /* the coordinator, before it knows the transaction */        \
+    X(forgotten_means_aborted) /* also to who has no log, and was given up */                \
+    X(written_off_and_lied_to) /* when it comes back: it hears that it has aborted */        \
+    X(copy_is_believed)        /* that it holds all that the pool held */                    \
+    X(told_undecided)          /* before the register has answered */                        \
+    X(abort_not_kept)          /* by the register: a late request would commit */            \
+    X(register_not_asked)      /* by who is bound, and whose coordinator is away */          \
+    X(owner_not_told_first)    /* of a commit that is not logged */                          \
+    X(abort_not_passed_on)     /* to the callees of a node that votes to abort */            \
+    X(late_call_admitted)      /* after its caller has reported the end */                   \
+    X(former_owner_forgotten)  /* and what it called */                                      \
+    X(caller_released)         /* when it has only read: nobody else knows whom it called */ \
+    X(short_vote_early)        /* The rest are on the short path of node/. */                \
+    X(short_outcome_early)                                                                   \
+    X(short_ack_early)                                                                       \
+    X(short_vote_not_withdrawn)                                                              \
+    X(short_calls_not_compared)                                                              \
+    X(short_acks_not_awaited)
 
 enum class Mutant : uint8_t {
 #define CNB_MUTANT(name) name,
@@ -57,5 +63,7 @@ constexpr bool mutant(Mutant) {
     return false;
 }
 #endif
+// The same for code outside this module, which is compiled only once.
+bool linked_mutant(Mutant which);
 
 }  // namespace cinnabar::commit

@@ -8,8 +8,9 @@
 
 namespace cinnabar::commit {
 
-Transaction::Transaction(const Tid& tid, const Options& node)
-    : tid_(tid), parts_{.roles = Roles(node), .calls = CallTracker(node.self)} {}
+Transaction::Transaction(const Tid& tid, const Options& node, const CallTracker* calls)
+    : tid_(tid),
+      parts_{.roles = Roles(node), .calls = calls != nullptr ? *calls : CallTracker(node.self)} {}
 
 Transaction::Transaction(const Tid& tid, const NodeLife& coordinator, const NodeLife& self)
     : tid_(tid), parts_{.roles = Roles(tid.birth, coordinator), .calls = CallTracker(self)} {}

@@ -17,7 +17,7 @@ namespace cinnabar::commit {
 class Transaction {
   public:
     // The transaction begins at this node.
-    Transaction(const Tid& tid, const Options& node);
+    Transaction(const Tid& tid, const Options& node, const CallTracker* calls = nullptr);
     // A first call or a hand-over brings the transaction to `self`.
     Transaction(const Tid& tid, const NodeLife& coordinator, const NodeLife& self);
     // Recovery found that an earlier incarnation prepared, or that an operator decided for it.

@@ -5,7 +5,8 @@ cinnabar_room(node
             errors.cpp node.cpp node_pool.cpp opening.cpp operators.cpp peer_table.cpp remote.cpp
             records.cpp recovery.cpp relocation.cpp status.cpp trail.cpp
             checkpoints.cpp force_queue.cpp last_checkpoint.cpp state_stream.cpp
-            sharded_machine.cpp tid_allocator.cpp local_path.cpp space_reclaimer.cpp
+            sharded_machine.cpp tid_allocator.cpp space_reclaimer.cpp
+            owner_path.cpp leaf_path.cpp promotion.cpp short_steps.cpp
             reporter.cpp restore_check.cpp metric_families.cpp
     USES commit log
     LIBRARIES Threads::Threads)

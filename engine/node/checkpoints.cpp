@@ -76,7 +76,7 @@ std::vector<Tid> being_notified(TransactionTable& table, ServiceId service) {
             for (const ServiceId busy : transaction->parts().services.busy())
                 if (busy == service) tids.push_back(branch.tid);
         for (const Participation& part : branch.participations)
-            if (branch.is_local() && part.service == service && !part.local.has_ended)
+            if (branch.is_short() && part.service == service && !part.path.has_ended)
                 tids.push_back(branch.tid);
     }
     return tids;

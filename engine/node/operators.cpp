@@ -19,7 +19,7 @@ Result<void> Operations::try_drain() {
     to_.transport.drains();
     {
         std::lock_guard lock(to_.mutex);
-        driver_.local().promote_all();
+        driver_.promotion().promote_all();
         size_t left = 0;
         for (const auto& [tid, transaction] : to_.table.machine().transactions())
             left += !transaction.is_mismatch();
@@ -69,7 +69,7 @@ Result<void> Operations::decide(const Tid& tid, const commit::Event& decision,
     Actions actions;
     {
         std::lock_guard lock(to_.mutex);
-        driver_.local().promote(tid);
+        driver_.promotion().promote(tid);
         const commit::Transaction* transaction = to_.table.find(tid);
         // At the coordinator, or before the vote, the decision is the real outcome.
         const bool is_heuristic = std::holds_alternative<commit::Resolve>(decision) &&

@@ -88,7 +88,7 @@ Result<void> ParticipantLog::attach(const Tid& tid, ServiceId service, uint32_t 
         if (!table_.awaits_vote(tid, service, request)) return already_answered(tid);
         Branch& branch = table_.branch(tid);
         bytes += branch.attached.bytes() + branch.attached.size() * copy_bytes(0);
-        if (branch.is_local() &&
+        if (branch.is_short() &&
             bytes <= std::min(kAttachedBytesMax, log_.pool().stream().record_bytes_max())) {
             const TidBytes prefix = encode(tid);
             for (const Bytes record : records) branch.attached.add({service, kind}, prefix, record);

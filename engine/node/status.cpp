@@ -97,7 +97,7 @@ std::vector<TransactionStatus> Operations::transactions() {
     const StatusView view(to_.table, peers_, to_.participants);
     std::vector<TransactionStatus> all;
     std::lock_guard lock(to_.mutex);
-    driver_.local().promote_all();
+    driver_.promotion().promote_all();
     for (const auto& [tid, transaction] : to_.table.machine().transactions()) {
         all.push_back(view.status_of(transaction));
         if (auto held = resources.extract(tid)) all.back().breadcrumbs = std::move(held.mapped());
@@ -118,7 +118,7 @@ NodeCounters Operations::counters() {
     for (const std::string_view state : kStateNames) counters.transactions.emplace(state, 0);
     const StatusView view(to_.table, peers_, to_.participants);
     std::lock_guard lock(to_.mutex);
-    driver_.local().promote_all();
+    driver_.promotion().promote_all();
     const Time now = to_.executor.now();
     Time oldest = now;
     for (const auto& [tid, transaction] : to_.table.machine().transactions()) {

@@ -1,7 +1,7 @@
 // The transactions in progress at a node.
 //
 // Owns the protocol's state machine and the branches. Between steps, every transaction of the
-// machine has a branch. A local transaction (local_path.hpp) has only its branch. A branch outlives
+// machine has a branch. One on the short path (promotion.hpp) has only that. A branch outlives
 // its transaction while an owner refers to it. The caller of a method that names a transaction
 // holds that shard's mutex. The others, except options(), need the whole mutex.
 #pragma once
@@ -34,9 +34,10 @@ class TransactionTable {
     // Returns null if the protocol does not know the transaction, or has forgotten it.
     const commit::Transaction* find(const Tid& tid) const { return machine_.find(tid); }
     bool is_undecided(const Tid& tid) const {
-        if (const Branch* branch = find_local(tid))
-            return branch->local.stage == LocalState::Stage::working ||
-                   branch->local.stage == LocalState::Stage::voting;
+        if (const Branch* branch = find_short(tid))
+            return branch->path.stage == ShortState::Stage::working ||
+                   branch->path.stage == ShortState::Stage::voting ||
+                   branch->path.stage == ShortState::Stage::replied;
         const commit::Transaction* transaction = find(tid);
         return transaction != nullptr && transaction->outcome() == Outcome::undecided;
     }
@@ -45,7 +46,8 @@ class TransactionTable {
         Branch* const branch = find_branch(tid);
         if (branch == nullptr) return false;
         const Participation& part = branch->participation_of(service);
-        if (branch->is_local()) return part.local.is_asked && part.local.vote == Vote::none;
+        if (branch->is_short())
+            return part.path.is_asked && !part.path.has_answered && request == part.path.asked_as;
         const commit::Transaction* transaction = find(tid);
         return transaction != nullptr &&
                transaction->parts().services.is_asked(service, part.request_in_machine(request));
@@ -59,9 +61,9 @@ class TransactionTable {
     }
     bool has_branch(const Tid& tid) const { return shards_.of(tid).find(tid) != nullptr; }
     Branch* find_branch(const Tid& tid) { return shards_.of(tid).find(tid); }
-    Branch* find_local(const Tid& tid) const {
+    Branch* find_short(const Tid& tid) const {
         Branch* const branch = shards_.of(tid).find(tid);
-        return branch != nullptr && branch->is_local() ? branch : nullptr;
+        return branch != nullptr && branch->is_short() ? branch : nullptr;
     }
     // The branch must exist.
     const Branch& branch(const Tid& tid) const {

@@ -29,8 +29,9 @@ struct OutgoingMessage {
     uint64_t key = 0;
 };
 
-// Where participants are called. A thread that must not block chooses `elsewhere`.
-enum class Services : uint8_t { in_this_thread, elsewhere };
+// Where participants are called. A thread that must not block chooses `elsewhere`. With
+// `without_waiting` they are called in this thread, but a force may be shared (force_queue.hpp).
+enum class Services : uint8_t { in_this_thread, elsewhere, without_waiting };
 
 // Why a session, a call or a message was refused. kRefusedNames has the same order.
 enum class Refused : uint8_t { identity, stranger, malformed, limit, draining };

@@ -18,7 +18,7 @@ constexpr std::array kRoles = {ServiceClass::two_phase, ServiceClass::two_phase,
 constexpr size_t kWithRecords = 2;  // The first ones.
 constexpr milliseconds kDeadline{1000};
 
-enum class Promotion : uint8_t { never, at_begin, in_callbacks };
+enum class Promoted : uint8_t { never, at_begin, in_callbacks };
 
 Bytes bytes_of(const std::string& text) {
     return std::as_bytes(std::span(text));
@@ -68,7 +68,7 @@ class Actor final : public Service {
 // One incarnation of a node. All of it runs in the calling thread.
 class Scenario {
   public:
-    Scenario(const std::filesystem::path& path, uint64_t seed, Promotion promotion)
+    Scenario(const std::filesystem::path& path, uint64_t seed, Promoted promotion)
         : random_(seed), promoting_(seed), promotion_(promotion) {
         NodeOptions options{.on_alarm = [this](const std::string& what) { alarms.insert(what); }};
         options.log.emulate = Emulate::cache_line;
@@ -84,7 +84,7 @@ class Scenario {
     void run_transaction() {
         Branch& branch = manager_->begin(kDeadline);
         tid_ = branch.tid;
-        if (promotion_ == Promotion::at_begin) promote();
+        if (promotion_ == Promoted::at_begin) promote();
         for (uint64_t calls = random_() % 5; calls > 0; --calls)
             work(*actors_[random_() % (one_in(8) ? kRoles.size() : kRoles.size() - 1)]);
         std::optional<End> end;
@@ -133,7 +133,7 @@ class Scenario {
     // What other threads may do while a participant has control.
     void disturb() {
         was_in_machine_ |= manager_->machine().find(tid_) != nullptr;
-        if (promotion_ == Promotion::in_callbacks && promoting_() % 6 == 0) promote();
+        if (promotion_ == Promoted::in_callbacks && promoting_() % 6 == 0) promote();
         if (one_in(15)) actors_[random_() % kWithRecords]->write_checkpoint();
     }
     void called(const Actor& actor, std::string_view what) {
@@ -164,7 +164,7 @@ class Scenario {
     }
 
     std::mt19937_64 random_, promoting_;
-    const Promotion promotion_;
+    const Promoted promotion_;
     Tid tid_;
     uint64_t records_ = 0;
     bool was_in_machine_ = false;
@@ -186,9 +186,9 @@ TEST_P(LocalPathTest, PromotionChangesNothingThatParticipantsOrOwnersSee) {
     std::vector<std::string> states(kWithRecords);
     uint64_t stayed_local = 0;
     for (uint64_t round = 0; round < rounds; ++round) {
-        Scenario local(pools[0], seed * rounds + round, Promotion::never);
-        Scenario promoted(pools[1], seed * rounds + round, Promotion::at_begin);
-        Scenario mixed(pools[2], seed * rounds + round, Promotion::in_callbacks);
+        Scenario local(pools[0], seed * rounds + round, Promoted::never);
+        Scenario promoted(pools[1], seed * rounds + round, Promoted::at_begin);
+        Scenario mixed(pools[2], seed * rounds + round, Promoted::in_callbacks);
         for (Scenario* scenario : {&local, &promoted, &mixed})
             ASSERT_EQ(scenario->states(), states) << "recovered in round " << round;
         for (uint64_t number = 0; number < kTransactions; ++number) {

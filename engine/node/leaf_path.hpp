@@ -1,0 +1,54 @@
+// The short path (promotion.hpp) at a node that a transaction's owner calls.
+//
+// The owner's node coordinates, and makes one call at a time here. The handlers call no other node.
+// After each of them, the participants may vote for the reply. Then the commit arrives. The
+// ordering rules are those of the machine:
+//   1. The prepare record is durable before the vote leaves.
+//   2. A further call withdraws the vote in the log, before its own records.
+//   3. The commit record is durable before the acknowledgement leaves.
+//
+// Has no state of its own. The caller holds the mutex of the transaction's shard. A method that
+// returns null or false has changed nothing, and the event is the machine's.
+#pragma once
+
+#include "node/driver.hpp"
+
+namespace cinnabar::node {
+
+class LeafPath {
+  public:
+    explicit LeafPath(Driver& driver) : to_(driver.targets()), driver_(driver) {}
+
+    // Admits the first call, and returns the new branch.
+    Branch* open(const commit::CallTag& call) const;
+    bool admit_next(Branch& branch, const commit::CallTag& call) const;
+    // The handler has returned. After true, the mutex is released and the reply will be sent.
+    bool end_call(Branch& branch, EarlyVote early, Services called, ShardLock& lock) const;
+    // After true, call apply_commit(). The branch exists until then.
+    bool take_commit(Branch& branch, const NodeLife& from, const commit::Ended& outcome) const;
+    // Notifies the participants. Call it without the mutex.
+    void apply_commit(Branch& branch, Services called) const;
+
+  private:
+    // All that a reply needs, since the branch may be gone when it leaves.
+    struct Reply {
+        Tid tid;
+        commit::CallSet::Run calls;
+        uint32_t serial = 0;
+        Vote vote = Vote::none;
+        bool has_one_phase = false;
+    };
+
+    bool is_from_root(const commit::CallTag& call) const;
+    bool collect_votes(Branch& branch, Reply& reply, Services called, ShardLock& lock) const;
+    bool cast_vote(Branch& branch, Reply& reply) const;
+    void fill_report(const Reply& reply, commit::Report& report) const;
+    void send(const Reply& reply) const;
+    Actions take_resumed(Branch& branch) const;
+    void close(Branch& branch) const;
+
+    const Stepper::Targets& to_;
+    Driver& driver_;
+};
+
+}  // namespace cinnabar::node
