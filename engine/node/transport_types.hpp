@@ -19,8 +19,9 @@ struct Call {
     commit::CallTag tag;
     std::chrono::milliseconds time_left{0};  // Until the transaction's deadline.
     uint64_t key = 0;
-    uint64_t began_us = 0;       // See Branch::began_us.
-    bool is_owned_here = false;  // This is for the caller, and is not carried.
+    uint64_t began_us = 0;        // See Branch::began_us.
+    bool is_owned_here = false;   // This is for the caller, and is not carried.
+    bool is_likely_only = false;  // See only_calls.hpp.
 };
 
 struct OutgoingMessage {

@@ -1,11 +1,37 @@
 // Work that arrives together shares its force.
 #include "linked.hpp"
 
+#include "node/manager.hpp"
+
 namespace cinnabar::ipc_test {
 namespace {
 
 class OnADisk : public Rpc {};
 INSTANTIATE_TEST_SUITE_P(Ipc, OnADisk, testing::Values(log_test::kPage), log_test::medium_name);
+
+TEST_P(OnADisk, AVoteRidesOnTheReplyOnlyWhileTransactionsMakeOneCall) {
+    const auto server = start({}), strict = start({}, {.early_vote = EarlyVote::off});
+    const auto client = start({server.get(), strict.get()});
+    if (!node::Manager::behind(server->rpc->node()).node_log().is_on_disk())
+        GTEST_SKIP() << "the folder is on no disk";
+    const auto prepare_requests = [&](const Member& callee, int calls) {
+        const auto sent = [&] {
+            return client->rpc->node().counters().messages_sent.at("prepare");
+        };
+        const uint64_t before = sent();
+        Transaction transaction = client->rpc->node().begin(kLong);
+        const Attachment attached(transaction.tid());
+        while (calls-- > 0) must(client->rpc->call(callee.address, "put", "value"));
+        must(transaction.commit());
+        return sent() - before;
+    };
+    for (int count = 0; count < node::OnlyCalls::kCommitsNeeded; ++count)
+        ASSERT_EQ(prepare_requests(*server, 1), 1U);
+    EXPECT_EQ(prepare_requests(*server, 1), 0U);
+    EXPECT_EQ(prepare_requests(*strict, 1), 1U);
+    EXPECT_EQ(prepare_requests(*server, 2), 1U);
+    EXPECT_EQ(prepare_requests(*server, 1), 1U);
+}
 
 TEST_P(OnADisk, ConcurrentTransfersAllCommit) {
     constexpr int kClients = 40, kTransfers = 5;
