@@ -4,8 +4,8 @@
 #include <condition_variable>
 #include <utility>
 
-#include "wait/blocking.hpp"
 #include "base/check.hpp"
+#include "wait/blocking.hpp"
 
 namespace cinnabar {
 
@@ -183,6 +183,12 @@ HandlerTurns::Handler::Handler(HandlerTurns& turns, Call call)
         shard_.has_had_proxies = true;
         if (shard_.calls_until_sweep-- == 0) turns_.sweep(shard_, guard);
     }
+    constexpr size_t kSpareListsMax = 64;
+    shard_.spare_lists.reserve(kSpareListsMax);
+    if (!shard_.spare_lists.empty()) {
+        std::tie(holder_.locks, holder_.tables) = std::move(shard_.spare_lists.back());
+        shard_.spare_lists.pop_back();
+    }
     group_ = &shard_.groups[tid_];
     group_->add(holder_, caller_);
 }
@@ -215,6 +221,10 @@ void HandlerTurns::Handler::end() {
     release_turns();
     group_->remove(holder_);
     if (group_->empty()) shard_.groups.erase(tid_);
+    if (shard_.spare_lists.size() == shard_.spare_lists.capacity()) return;
+    holder_.locks.clear();
+    clear_for_reuse(holder_.tables);
+    shard_.spare_lists.emplace_back(std::move(holder_.locks), std::move(holder_.tables));
 }
 
 void HandlerTurns::Handler::give_up_turns() {
@@ -239,7 +249,7 @@ bool HandlerTurns::Handler::try_take_turn(const void* table, const LockView& loc
 Result<void> HandlerTurns::Handler::take_turn(const void* table, const LockView& lock) {
     if (try_take_turn(table, lock)) return {};
     announce_blocking();
-    std::condition_variable woken;
+    std::condition_variable_any woken;
     Watch watch{lock.to_lock(), {holder_, table, watch.lock}};
     watch.waiter.on_verdict = [&] { woken.notify_one(); };
     Guard guard(shard_.mutex);

@@ -25,6 +25,7 @@
 #include <vector>
 
 #include "base/shards.hpp"
+#include "base/spinning_mutex.hpp"
 #include "base/tid_map.hpp"
 #include "locks/turn_group.hpp"
 #include "wait/waits.hpp"
@@ -60,12 +61,14 @@ class HandlerTurns {
     void on_probe(NodeId from, const Tid& tid, DeadlockProbe probe);
 
   private:
-    using Guard = std::unique_lock<std::mutex>;
+    using Guard = std::unique_lock<SpinningMutex>;
     struct Shard {
-        std::mutex mutex;
+        SpinningMutex mutex;
         TidMap<TurnGroup> groups;
         std::atomic<bool> has_had_proxies = false;
         size_t calls_until_sweep = 0;
+        // The empty lists of handlers that have ended, for the next ones.
+        std::vector<std::pair<LockList, std::vector<const void*>>> spare_lists;
     };
     // The handlers that wait for each other before they begin. Siblings have one caller and depth.
     enum class Serial : uint8_t { none, siblings, all };

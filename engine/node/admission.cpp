@@ -19,7 +19,7 @@ std::optional<Admission::Rejection> Admission::try_open(NodeId client) {
                          "client " + text_of(client) + " has " + std::to_string(transactions_max_) +
                              " transactions open at node " + text_of(self_) +
                              ", which is the limit: end one first"};
-    ++spare_.find_or_add(open_, client);
+    ++open_[client];
     return {};
 }
 
@@ -27,7 +27,7 @@ void Admission::on_closed(NodeId client) {
     std::lock_guard lock(mutex_);
     const auto open = open_.find(client);
     CNB_CHECK(open != open_.end(), {"client", client.value});
-    if (--open->second == 0) spare_.erase(open_, open);
+    if (--open->second == 0) open_.erase(open);
 }
 
 void Admission::report(NodeCounters& counters) const {

@@ -18,7 +18,8 @@
 #include <utility>
 
 #include "base/fork_guard.hpp"
-#include "base/spare_nodes.hpp"
+#include "base/recycling.hpp"
+#include "base/spinning_mutex.hpp"
 #include "cinnabar/result.hpp"
 #include "cinnabar/wait.hpp"
 #include "seam/executor.hpp"
@@ -50,11 +51,12 @@ class Waiter : public std::enable_shared_from_this<Waiter> {
 
   private:
     friend class Waits;
-    using Key = std::pair<Time, uint64_t>;
+    using Watched = std::multimap<Time, std::shared_ptr<Waiter>, std::less<>,
+                                  Recycling<std::pair<const Time, std::shared_ptr<Waiter>>>>;
 
     const uint32_t process_ = begin_life();
-    Key key_;
-    std::mutex cancelling_;  // It keeps the node from closing during cancel().
+    std::optional<Watched::iterator> place_;  // The mutex of the Waits guards it.
+    SpinningMutex cancelling_;                // It keeps the node from closing during cancel().
     bool is_reported_ = false;
 };
 
@@ -94,7 +96,7 @@ class Waits {
     Result<void> enter();
     void watch(Waiter& waiter, Time deadline);
     // The wait has its result, and its place is free.
-    void unwatch(const Waiter& waiter);
+    void unwatch(Waiter& waiter);
     // After this call the wait does not use the node.
     void on_reported(Waiter& waiter);
     // The wait has not begun after all.
@@ -106,8 +108,6 @@ class Waits {
     void close();
 
   private:
-    using Watched = std::map<Waiter::Key, std::shared_ptr<Waiter>>;
-
     void run_completion(const std::function<void()>& body) const;
     void interrupt_until(Time time, Waiter::Why why);
     void set_timer(Time when);  // The caller holds the mutex.
@@ -115,11 +115,9 @@ class Waits {
 
     Executor& executor_;
     const Alarm alarm_;
-    std::mutex mutex_;
-    std::condition_variable all_reported_;
-    Watched watched_;
-    SpareNodes<Watched> spare_;
-    uint64_t serial_ = 0;
+    SpinningMutex mutex_;
+    std::condition_variable_any all_reported_;
+    Waiter::Watched watched_;
     std::set<Time> timers_;
     size_t pending_ = 0;     // These have no result yet.
     size_t unreported_ = 0;  // These include the pending ones.
@@ -214,7 +212,7 @@ class SteppedWait final : public Wait<void> {
     void interrupt(Why why) override;
 
     const std::function<Error()> timed_out_;
-    std::mutex mutex_;
+    SpinningMutex mutex_;
     Withdraw withdraw_;
     std::optional<Error> interruption_;
 };

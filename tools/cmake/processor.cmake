@@ -27,6 +27,10 @@ endif()
 # slow `rep stos`. The other tuning uses no further instruction set.
 function(cinnabar_tune_for_commits TARGET)
     target_compile_options(${TARGET} PRIVATE -fno-semantic-interposition)
+    if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_UNITY_BUILD AND NOT CINNABAR_SANITIZE)
+        # Otherwise a large unit reaches the limit, and calls even the move of a string.
+        target_compile_options(${TARGET} PRIVATE --param=inline-unit-growth=100)
+    endif()
     if(CINNABAR_PROCESSOR STREQUAL "x86_64")
         target_compile_options(${TARGET} PRIVATE -mtune=skylake)
     endif()

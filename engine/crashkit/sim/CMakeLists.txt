@@ -55,7 +55,7 @@ add_library(cinnabar_hooked OBJECT EXCLUDE_FROM_ALL
     ../../base/check.cpp ../../base/escape.cpp ../../base/fork_guard.cpp ../../base/result.cpp
     ../../wait/blocking.cpp ../../wait/completion.cpp ../../base/memory_shortage.cpp
     ../../base/program_signals.cpp ../../wait/waits.cpp
-    ../../base/thread_slot.cpp ../../seam/site.cpp
+    ../../base/spinning_mutex.cpp ../../base/thread_slot.cpp ../../seam/site.cpp
     ../../format/codec.cpp ../../format/verdict.cpp
     ../../pool/catalogue/superblock.cpp ../../pool/catalogue/tables.cpp
     ../../pool/mirror/compare_copies.cpp

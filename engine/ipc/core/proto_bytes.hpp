@@ -27,7 +27,7 @@ class ProtoWriter {
     void number(uint8_t field, uint64_t value) {
         if (value != 0) stated_number(field, value);
     }
-    void stated_number(uint8_t field, uint64_t value) {
+    [[gnu::always_inline]] void stated_number(uint8_t field, uint64_t value) {
         at_ = put_varint(put_key(field, WireType::varint), value);
     }
     void fixed(uint8_t field, uint64_t value) {
@@ -109,6 +109,12 @@ class ProtoReader {
             number_ = fixed(type_);
         if (key >> 3 == 0) refuse();
         return is_right_ ? key >> 3 : 0;
+    }
+    // Takes the next field if it is this one, and a number. That is quicker than next().
+    uint64_t take_number(uint8_t field) {
+        if (at_ == end_ || *at_ != static_cast<char>(field << 3)) return 0;
+        ++at_;
+        return varint();
     }
     // A field of another type counts as missing.
     uint64_t number() const { return type_ == WireType::bytes ? 0 : number_; }

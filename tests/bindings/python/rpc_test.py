@@ -382,7 +382,9 @@ def test_the_plugin_has_no_second_copy_of_a_variable_of_the_engine():
                                                  (".bss", ".data", ".tbss", ".tdata"))}
     module = pathlib.Path(cnb._native.__file__)
     assert "cinnabar::before_blocking" in variables(module)
-    assert not variables(module) & variables(module.with_name("_rpc_plugin.so"))
+    twice = variables(module) & variables(module.with_name("_rpc_plugin.so"))
+    # Each library may have its own stock of free memory.
+    assert not {name for name in twice if "cinnabar::Recycling<" not in name}
 
 
 def test_the_transfer_is_whole_after_kills_and_speaks_with_cpp(source, build, run):
