@@ -46,7 +46,7 @@ if(TARGET cinnabar_rpc)    # The program chooses between cinnabar::rpc and cinna
     add_library(cinnabar_bench_transfers OBJECT
                 transfer/floor.cpp transfer/nodes.cpp transfer/rows.cpp)
     target_include_directories(cinnabar_bench_transfers PRIVATE
-        ${cinnabar_SOURCE_DIR}/engine/ipc/include ${cinnabar_SOURCE_DIR}/bindings/examples)
+        ${cinnabar_SOURCE_DIR}/engine/ipc/include)
     target_include_directories(cinnabar_bench_transfers SYSTEM PRIVATE ${CINNABAR_ASIO_DIR})
     target_link_libraries(cinnabar_bench_transfers
         PUBLIC cinnabar_bench_harness cinnabar::services PkgConfig::CINNABAR_RPC

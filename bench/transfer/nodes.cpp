@@ -5,7 +5,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "asio_node.hpp"
+#include "cinnabar/asio.hpp"
 #include "cinnabar/logged_state.hpp"
 #include "cinnabar/rpc.hpp"
 #include "nodes/certificate.hpp"
@@ -60,14 +60,14 @@ class Nodes final : public Contender {
             }));
             value_or_exit(rpc_->handle_async(
                 "put in the loop",
-                asio_node::in_loop(loop_, [this](const RpcResponder& call) { return put(call); })));
+                with_asio::in_loop(loop_, [this](const RpcResponder& call) { return put(call); })));
             value_or_exit(rpc_->handle("counts", [this](const RpcRequest&) {
                 const Counts counts = counter_();
                 return std::string(reinterpret_cast<const char*>(&counts), sizeof counts);
             }));
             parent.send_text(host + std::to_string(value_or_exit(rpc_->serve(host + "0"))));
             const auto for_ever = asio::make_work_guard(loop_);
-            loop_.run();
+            run_loop();
         });
         address_ = server_->receive_text();
     }
@@ -84,7 +84,7 @@ class Nodes final : public Contender {
             shape_.has_event_loops
                 ? asio::co_spawn(loop_, run_in_loop(client, transfers), asio::detached)
                 : void(clients.emplace_back([=, this] { run_in_thread(client, transfers); }));
-        loop_.run();
+        run_loop();
         loop_.restart();
         clients.clear();
         first_key_ += transfers;
@@ -117,6 +117,12 @@ class Nodes final : public Contender {
         }
     }
 
+    void run_loop() {
+        std::optional<with_asio::Leader> leader;
+        if (shape_.has_event_loops) leader.emplace(loop_, *rpc_);
+        loop_.run();
+    }
+
     asio::awaitable<void> run_in_loop(uint32_t client, uint32_t transfers) {
         std::string value(kValueBytes, 'v');
         for (uint32_t count = 0; count < transfers; ++count) {
@@ -130,17 +136,17 @@ class Nodes final : public Contender {
                 return rpc_->call_async(address_, "put in the loop", value, done);
             };
             const auto commit = [&](const auto& done) { return transfer.commit_async(done); };
-            value_or_exit(co_await asio_node::result_of<void>(write));
-            value_or_exit(co_await asio_node::result_of<std::string>(call));
-            value_or_exit(co_await asio_node::result_of<void>(commit));
+            value_or_exit(co_await with_asio::result_of<void>(write));
+            value_or_exit(co_await with_asio::result_of<std::string>(call));
+            value_or_exit(co_await with_asio::result_of<void>(commit));
         }
     }
 
-    asio_node::Async<std::string> put(RpcResponder call) {
+    with_asio::Async<std::string> put(RpcResponder call) {
         const auto write = [&](auto done) {
             return call.within([&] { return values_.put_async(call.tid(), call.payload(), done); });
         };
-        const Result<void> written = co_await asio_node::result_of<void>(write);
+        const Result<void> written = co_await with_asio::result_of<void>(write);
         co_return written.map([] { return std::string(); });
     }
     // NOLINTEND(clang-analyzer-core.CallAndMessage)

@@ -194,6 +194,20 @@ int32_t cnb_rpc_remove_peer(cnb_node* node, const char* address) {
     });
 }
 
+int32_t cnb_rpc_run_round(cnb_node* node) {
+    return guarded([&] {
+        const Pin<HeldNode> held(node);
+        return rpc_of(*held).run_round() ? CNB_OK : CNB_END;
+    });
+}
+
+int32_t cnb_rpc_get_descriptor(cnb_node* node, int32_t* descriptor) {
+    return guarded([&] {
+        const Pin<HeldNode> held(node);
+        give(descriptor, rpc_of(*held).descriptor());
+    });
+}
+
 int32_t cnb_rpc_handle(cnb_node* node, const char* name, cnb_handler handler, void* context) {
     return guarded([&] {
         const Pin<HeldNode> held(node);

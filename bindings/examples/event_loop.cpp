@@ -1,14 +1,15 @@
 // A client orders 100 tickets at once, and a shop in another process sells them. Each process has
 // one thread, an Asio loop. Run `example_event_loop shop` and `example_event_loop`.
+#include <cinnabar/asio.hpp>
+// That header comes before those of Asio.
+#include <asio/signal_set.hpp>
 #include <cinnabar/logged_state.hpp>
 #include <cinnabar/rpc.hpp>
 #include <cstdio>
 #include <set>
 
-#include "asio_node.hpp"
-
 using namespace cinnabar;  // NOLINT(google-build-using-namespace)
-using asio_node::Async, asio_node::result_of;
+using with_asio::Async, with_asio::result_of;
 
 namespace {
 
@@ -65,7 +66,7 @@ int main(int argc, char** /*argv*/) {  // NOLINT(bugprone-exception-escape)
     const auto rpc = value_or_exit(RpcNode::open(pool, options, calls));
     if (is_shop) {
         const auto handler = [&](const RpcResponder& call) { return sell(tickets, call); };
-        value_or_exit(rpc->handle_async("sell", asio_node::in_loop(loop, handler)));
+        value_or_exit(rpc->handle_async("sell", with_asio::in_loop(loop, handler)));
         stop.add(SIGINT);
         stop.async_wait([](auto, int) {});  // The loop runs until Ctrl-C.
         value_or_exit(rpc->serve(kShop));
@@ -74,6 +75,7 @@ int main(int argc, char** /*argv*/) {  // NOLINT(bugprone-exception-escape)
         for (int seat = 0; seat < 100; ++seat)
             asio::co_spawn(loop, order(*rpc, tickets, std::to_string(seat)), asio::detached);
     }
+    const with_asio::Leader leader(loop, *rpc);
     loop.run();
     value_or_exit(rpc->node().drain(std::chrono::seconds(10)));
     std::printf("%zu tickets\n", tickets.seats.size());

@@ -64,7 +64,7 @@ cinnabar_pc(cinnabar-crash-interposer
             REQUIRES cinnabar-crash = ${PROJECT_VERSION} LIBS -lcinnabar_crash_interposer)
 if(TARGET cinnabar_rpc)
     set(headers ${cinnabar_SOURCE_DIR}/engine/ipc/include/cinnabar)
-    install(FILES ${headers}/rpc.hpp ${headers}/rpc_options.hpp
+    install(FILES ${headers}/asio.hpp ${headers}/rpc.hpp ${headers}/rpc_options.hpp
             DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/cinnabar)
     install(TARGETS cinnabar_rpc EXPORT cinnabar-rpc ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR})
     install(EXPORT cinnabar-rpc NAMESPACE cinnabar:: DESTINATION ${folder})

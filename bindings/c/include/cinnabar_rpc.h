@@ -68,6 +68,11 @@ int32_t cnb_rpc_wait_for_async(cnb_node* node, const char* peer, uint32_t timeou
                                cnb_completion done, void* context);
 int32_t cnb_rpc_add_peer(cnb_node* node, const char* address, const char* identity);
 int32_t cnb_rpc_remove_peer(cnb_node* node, const char* address);
+// RpcNode::run_round and descriptor, with which the program's event loop does the node's work.
+// After CNB_OK, run the next round when the loop has run what it has ready. After CNB_END, run it
+// when the descriptor is readable. The node owns the descriptor. Since ABI version 14.
+int32_t cnb_rpc_run_round(cnb_node* node);
+int32_t cnb_rpc_get_descriptor(cnb_node* node, int32_t* descriptor);
 
 // --- handlers -----------------------------------------------------------------------------------
 

@@ -2,6 +2,7 @@
 #include "expect.h"
 
 #include <cinnabar_rpc.h>
+#include <poll.h>
 #include <semaphore.h>
 
 static const char* const kAddress = "ipc://loop.socket";
@@ -16,6 +17,7 @@ typedef struct {
 static cnb_node *server, *client;
 static cnb_responder* last_call;
 static sem_t called;
+static __thread int calls_in_this_thread;
 
 static void report_reply(void* context, int32_t result, cnb_bytes reply) {
     Outcome* outcome = context;
@@ -36,6 +38,7 @@ static void keep(void* context, cnb_responder* responder, cnb_tid tid, cnb_bytes
     (void)context, (void)tid;
     EXPECT(equals(payload, "question"));
     last_call = responder;
+    ++calls_in_this_thread;
     sem_post(&called);
 }
 static cnb_responder* call(cnb_tid tid, Outcome* outcome) {
@@ -87,6 +90,22 @@ static void a_call_is_cancelled_by_its_context(Outcome* outcome) {
     OK(cnb_close(responder));
 }
 
+// On a busy machine, the node's threads may take a call away from the loop.
+static void a_loop_that_leads_runs_the_handler(Outcome* outcome) {
+    struct pollfd work = {.events = POLLIN};
+    OK(cnb_rpc_get_descriptor(server, &work.fd));
+    while (calls_in_this_thread == 0) {
+        while (cnb_rpc_run_round(server) != CNB_END) continue;
+        OK(cnb_rpc_call_async(client, kNoTid, kAddress, "later", "question", 8, 0, report_reply,
+                              outcome));
+        EXPECT(poll(&work, 1, 60000) == 1);
+        while (sem_trywait(&called) != 0) EXPECT(cnb_rpc_run_round(server) >= 0);
+        answer(last_call);
+        OK(cnb_close(last_call));
+        OK(await(outcome));
+    }
+}
+
 int main(void) {
     Outcome outcome;
     sem_init(&outcome.reported, 0, 0);
@@ -103,6 +122,7 @@ int main(void) {
     a_handler_answers_once(&outcome);
     an_error_has_the_programs_code(&outcome);
     a_call_is_cancelled_by_its_context(&outcome);
+    a_loop_that_leads_runs_the_handler(&outcome);
 
     OK(cnb_node_drain_async(server, 60000, report, &outcome));
     OK(await(&outcome));
