@@ -33,9 +33,9 @@ class InFlight:
         self._taken: deque[tuple[int, str | None, Any]] = deque()
         # A loop that closes drops its reader, and with it this object.
         weakref.finalize(self, _close, self.completions, os.getpid())
-        loop.add_reader(self.completions.fileno(), self._deliver)
+        loop.add_reader(self.completions.fileno(), self.deliver)
 
-    def _deliver(self) -> None:
+    def deliver(self) -> None:
         """A signal handler may raise anywhere, and the loop may be run again after that."""
         try:
             self.completions.take(self._taken)
@@ -53,7 +53,7 @@ class InFlight:
                     handler(*value)
         except BaseException:
             import asyncio
-            asyncio.get_running_loop().call_soon(self._deliver)
+            asyncio.get_running_loop().call_soon(self.deliver)
             raise
 
 

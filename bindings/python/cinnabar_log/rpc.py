@@ -1,6 +1,8 @@
 """Calls between nodes that carry a transaction: cinnabar/rpc.hpp."""
+import contextlib
 import functools
 import os
+import weakref
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple, cast
 
@@ -8,6 +10,7 @@ from . import _native
 from ._awaiting import wait
 from ._callbacks import check_callback, is_async
 from ._common import Buffer, Closing, Path, milliseconds, wait_in_slices
+from ._leading import Leader, resign
 from .errors import InvalidArgument
 from .handlers import NO_TID, AsyncHandler, Handler as Handler, LoopHandler, run_in_thread
 from .handlers import Request as Request  # noqa: F401 (programs may import it from here)
@@ -73,6 +76,7 @@ class RpcNode(Node):
             raise InvalidArgument("payload_bytes_max must be at least 1")
         etcd_or_none = etcd or Etcd(())
         self._handlers: list[object] = []
+        self._leader: weakref.ref[Leader] | None = None
         self._rpc_options = (
             [(address, identities.get(address)) for address in addresses],
             (_PLAIN_TEXT if plain_text else 0) | (0 if can_coordinate else _CANNOT_COORDINATE)
@@ -85,6 +89,14 @@ class RpcNode(Node):
 
     def _open_native(self, path: bytes | None, arguments: tuple[Any, ...]) -> _native.Handle:
         return _native.rpc_open(path, arguments, *self._rpc_options, self._handlers)
+
+    def _let_loop_lead(self) -> None:
+        """The first loop that uses the node leads it for as long as it runs."""
+        if self._leader and (leader := self._leader()) and leader.is_active():
+            return
+        resign(self._leader)
+        with contextlib.suppress(OSError):  # Without a descriptor, the node's threads lead.
+            self._leader = weakref.ref(Leader(self))
 
     def handle(self, name: str, handler: Handler | AsyncHandler) -> None:
         """Registers a handler, before serve(). Handlers run concurrently, in threads of the node,
@@ -103,6 +115,7 @@ class RpcNode(Node):
                 raise TypeError(f"the handler {name!r} is an async function, whose body would "
                                 "never run: register it within the event loop") from None
             self._handlers.append(in_loop)
+            self._let_loop_lead()
             return
         check_callback(handler, f"the handler {name!r}")
         run = functools.partial(run_in_thread, name, cast(Handler, handler))
@@ -111,6 +124,7 @@ class RpcNode(Node):
 
     def close(self) -> None:
         super().close()
+        resign(self._leader)
         for handler in self._handlers:
             if isinstance(handler, LoopHandler):
                 handler.cancel_all()
@@ -159,6 +173,7 @@ class RpcNode(Node):
                          timeout: float | None = None) -> bytes:
         """As call(), while the event loop goes on. If it is cancelled or times out while it waits
         for room, it is never sent. Once it has been sent, the handler may yet run."""
+        self._let_loop_lead()
         reply: bytes = await wait(self._handle, _native.rpc_call_async, self._handle, tid or NO_TID,
                                   peer, name, payload,
                                   0 if timeout is None else milliseconds(timeout))

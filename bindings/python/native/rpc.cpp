@@ -282,6 +282,14 @@ void add_rpc(py::module_& module) {
     module.def("rpc_remove_peer", [](const Handle& node, const std::string& address) {
         blocking(PLUGIN(cnb_rpc_remove_peer), node, c_text(address));
     });
+    module.def("rpc_run_round", [](const Handle& node) {
+        return blocking(PLUGIN(cnb_rpc_run_round), node) == CNB_OK;
+    });
+    module.def("rpc_descriptor", [](const Handle& node) {
+        int32_t descriptor = -1;
+        blocking(PLUGIN(cnb_rpc_get_descriptor), node, &descriptor);
+        return descriptor;
+    });
     module.def("rpc_serve", [](const Handle& node, const std::string& address) {
         uint32_t port = 0;
         blocking(PLUGIN(cnb_rpc_serve), node, c_text(address), &port);

@@ -334,6 +334,47 @@ def test_a_plain_handler_keeps_its_thread_locals():
     assert len(opened) == len(set(opened))
 
 
+@in_loop
+async def test_the_loop_leads_its_nodes_and_leaves_no_descriptor_behind():
+    threads = set()
+
+    class Watched(Counter):
+        def apply(self, record):
+            threads.add(threading.current_thread())
+
+    async def use_nodes():
+        with open_server(counter := Watched("counter")) as server:
+            with await connect(server, increment=counter.increment) as client:
+                threads.clear()
+                while threading.current_thread() not in threads:
+                    async with client.begin() as transaction:
+                        await client.call_async(transaction, SERVER, "increment")
+        await asyncio.sleep(0.01)
+
+    await use_nodes()
+    descriptors = len(os.listdir("/proc/self/fd"))
+    await use_nodes()
+    await soon(lambda: len(os.listdir("/proc/self/fd")) <= descriptors)
+
+
+@in_loop
+async def test_a_close_in_the_loop_does_not_wait_for_the_loops_handlers():
+    running = asyncio.Event()
+
+    async def linger(_):
+        running.set()
+        await asyncio.Event().wait()
+
+    server = open_server(deadline=60)
+    with await connect(server, linger=linger) as client:
+        call = asyncio.create_task(client.call_async(None, SERVER, "linger"))
+        await running.wait()
+        await server.drain_async()
+        server.close()
+        with pytest.raises(cnb.Unavailable):
+            await call
+
+
 class Branch:
     """A process of bank_node.py, which adds what it was told to the ledger."""
 
