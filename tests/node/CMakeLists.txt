@@ -7,5 +7,5 @@ cinnabar_test(node SOURCES commit_test.cpp executor_test.cpp full_log_test.cpp p
                            peer_table_test.cpp recovery_test.cpp stepper_test.cpp
                            timer_queue_test.cpp checkpoint_test.cpp shards_test.cpp
                            stress_test.cpp golden_records_test.cpp local_path_test.cpp
-                           commit_async_test.cpp force_queue_test.cpp
+                           commit_async_test.cpp force_queue_test.cpp short_path_test.cpp
               LIBRARIES node rapidcheck UNOPTIMISED)
