@@ -2,7 +2,7 @@
 #include "arguments.hpp"
 #include "cinnabar/retry.hpp"
 #include "log.hpp"
-#include "node/metric_families.hpp"
+#include "node/operator/metric_families.hpp"
 #include "participant.hpp"
 #include "reports.hpp"
 

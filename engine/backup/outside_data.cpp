@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "node/records.hpp"
+#include "node/log/records.hpp"
 #include "services/files/staging.hpp"
 #include "services/memory/regions.hpp"
 

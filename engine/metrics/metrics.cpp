@@ -9,7 +9,7 @@
 #include <sstream>
 #include <utility>
 
-#include "node/metric_families.hpp"
+#include "node/operator/metric_families.hpp"
 
 namespace cinnabar {
 

@@ -1,13 +1,16 @@
 cinnabar_room(node
-    SOURCES manager.cpp driver.cpp stepper.cpp participants.cpp participant_log.cpp node_log.cpp
-            ack_queue.cpp timer_queue.cpp outcome_cache.cpp
-            outcome_space.cpp admission.cpp breadcrumbs.cpp
-            errors.cpp node.cpp node_pool.cpp opening.cpp operators.cpp peer_table.cpp remote.cpp
-            records.cpp recovery.cpp relocation.cpp status.cpp trail.cpp
-            checkpoints.cpp force_queue.cpp last_checkpoint.cpp state_stream.cpp
-            sharded_machine.cpp tid_allocator.cpp space_reclaimer.cpp
-            owner_path.cpp leaf_path.cpp promotion.cpp short_steps.cpp
-            reporter.cpp restore_check.cpp metric_families.cpp
+    SOURCES driver.cpp errors.cpp manager.cpp node.cpp opening.cpp outcome_cache.cpp owner_path.cpp
+            promotion.cpp sharded_machine.cpp short_steps.cpp stepper.cpp tid_allocator.cpp
+            timer_queue.cpp
+            log/checkpoints.cpp log/force_queue.cpp log/last_checkpoint.cpp log/node_log.cpp
+            log/node_pool.cpp log/outcome_space.cpp log/records.cpp log/recovery.cpp
+            log/relocation.cpp log/space_reclaimer.cpp log/state_stream.cpp
+            participants/breadcrumbs.cpp participants/participant_log.cpp
+            participants/participants.cpp participants/trail.cpp
+            remote/ack_queue.cpp remote/admission.cpp remote/leaf_path.cpp remote/peer_table.cpp
+            remote/remote.cpp remote/restore_check.cpp
+            operator/metric_families.cpp operator/operators.cpp operator/reporter.cpp
+            operator/status.cpp
     USES commit log
     LIBRARIES Threads::Threads)
 

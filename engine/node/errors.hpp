@@ -3,7 +3,7 @@
 
 #include "cinnabar/node.hpp"
 #include "commit/effects.hpp"
-#include "node/participants.hpp"
+#include "node/participants/participants.hpp"
 #include "node/transaction_table.hpp"
 
 namespace cinnabar::node {

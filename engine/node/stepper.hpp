@@ -11,13 +11,13 @@
 #include <utility>
 
 #include "commit/machine.hpp"
-#include "node/ack_queue.hpp"
 #include "node/actions.hpp"
-#include "node/admission.hpp"
-#include "node/node_log.hpp"
-#include "node/node_stats.hpp"
+#include "node/log/node_log.hpp"
+#include "node/operator/node_stats.hpp"
 #include "node/outcome_cache.hpp"
-#include "node/participants.hpp"
+#include "node/participants/participants.hpp"
+#include "node/remote/ack_queue.hpp"
+#include "node/remote/admission.hpp"
 #include "node/timer_queue.hpp"
 #include "node/transaction_table.hpp"
 

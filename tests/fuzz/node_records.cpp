@@ -1,7 +1,7 @@
 // Fuzzes the records that a node keeps in its stream. Each record must decode to a value that
 // encodes to the same bytes, or not decode at all. The records are also appended to a node's pool,
 // which must then open or be refused with an error.
-#include "node/records.hpp"
+#include "node/log/records.hpp"
 
 #include <algorithm>
 #include <string>

@@ -49,7 +49,7 @@ def check_room(engine, room, below, external):
             quoted, name = match.group(1) == '"', match.group(2)
             folder = name.rpartition("/")[0]
             problem = None
-            if folder.startswith(("services/", "ipc/", "pool/", "log/")):  # With sub-folders.
+            if folder.startswith(("services/", "ipc/", "pool/", "log/", "node/")):  # Sub-folders.
                 folder = folder.partition("/")[0]
             if folder.startswith("crashkit/directory/"):
                 folder = "crashkit/directory"

@@ -1,5 +1,5 @@
 // Tests that an acknowledgement leaves only when its record is durable.
-#include "node/ack_queue.hpp"
+#include "node/remote/ack_queue.hpp"
 
 #include "parts.hpp"
 

@@ -1,5 +1,5 @@
 // Tests the limit for each client, draining, and the counting of refusals.
-#include "node/admission.hpp"
+#include "node/remote/admission.hpp"
 
 #include "parts.hpp"
 

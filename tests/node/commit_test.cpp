@@ -1,7 +1,7 @@
 // Transactions of one process: what commits is there after a kill, what does not leaves nothing.
 #include "fixture.hpp"
 #include "in_place.hpp"
-#include "node/records.hpp"
+#include "node/log/records.hpp"
 
 #include <malloc.h>
 #include <signal.h>

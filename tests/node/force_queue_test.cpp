@@ -1,4 +1,4 @@
-#include "node/force_queue.hpp"
+#include "node/log/force_queue.hpp"
 
 #include "parts.hpp"
 

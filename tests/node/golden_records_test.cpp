@@ -7,7 +7,7 @@
 #include <iomanip>
 #include <sstream>
 
-#include "node/records.hpp"
+#include "node/log/records.hpp"
 #include "test_program.hpp"
 
 namespace cinnabar::node {

@@ -1,5 +1,5 @@
 // Tests the ownership of a pool, reserved space, and which records survive a release.
-#include "node/node_log.hpp"
+#include "node/log/node_log.hpp"
 
 #include "parts.hpp"
 

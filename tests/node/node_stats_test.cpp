@@ -1,5 +1,5 @@
 // Tests the totals that a node reports.
-#include "node/node_stats.hpp"
+#include "node/operator/node_stats.hpp"
 
 #include "parts.hpp"
 

@@ -1,5 +1,5 @@
 // Tests the registration of participants, the calls into them, and the checks of their votes.
-#include "node/participants.hpp"
+#include "node/participants/participants.hpp"
 
 #include <stdexcept>
 

@@ -14,9 +14,9 @@
 #include <vector>
 
 #include "log/fixture.hpp"
-#include "node/checkpoints.hpp"
-#include "node/participant_log.hpp"
-#include "node/records.hpp"
+#include "node/log/checkpoints.hpp"
+#include "node/log/records.hpp"
+#include "node/participants/participant_log.hpp"
 #include "node/stepper.hpp"
 
 namespace cinnabar::node::parts_test {

@@ -1,5 +1,5 @@
 // Tests the incarnations, sessions and standing transactions of peers.
-#include "node/peer_table.hpp"
+#include "node/remote/peer_table.hpp"
 
 #include "parts.hpp"
 

@@ -5,7 +5,7 @@
 
 #include <random>
 
-#include "node/records.hpp"
+#include "node/log/records.hpp"
 
 namespace cinnabar::node {
 namespace {

@@ -1,5 +1,5 @@
 // Tests the two passes of recovery on logs that the parts have written, including checkpoints.
-#include "node/recovery.hpp"
+#include "node/log/recovery.hpp"
 
 #include "parts.hpp"
 

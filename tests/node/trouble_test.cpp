@@ -6,7 +6,7 @@
 
 #include "fixture.hpp"
 #include "log/msync.hpp"
-#include "node/records.hpp"
+#include "node/log/records.hpp"
 
 namespace cinnabar::node_test {
 namespace {

@@ -1,8 +1,8 @@
 // The metadata record in which a node's pool remembers its decision register.
 #pragma once
 
-#include "node/node_log.hpp"
-#include "node/records.hpp"
+#include "node/log/node_log.hpp"
+#include "node/log/records.hpp"
 
 namespace cinnabar::ipc {
 

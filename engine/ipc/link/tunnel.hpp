@@ -10,7 +10,7 @@
 
 #include "ipc/link/packet_stream.hpp"
 #include "ipc/session/session.hpp"
-#include "node/admission.hpp"
+#include "node/remote/admission.hpp"
 #include "seam/executor.hpp"
 
 namespace cinnabar::ipc {

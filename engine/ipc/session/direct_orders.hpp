@@ -8,7 +8,7 @@
 #include "ipc/session/orders.hpp"
 #include "ipc/session/session.hpp"
 #include "ipc/tls/trust.hpp"
-#include "node/admission.hpp"
+#include "node/remote/admission.hpp"
 
 namespace cinnabar::ipc {
 

@@ -4,7 +4,7 @@
 #include <charconv>
 #include <string>
 
-#include "node/records.hpp"
+#include "node/log/records.hpp"
 
 namespace cinnabar::ipc {
 

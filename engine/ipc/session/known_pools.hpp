@@ -9,7 +9,7 @@
 #include <optional>
 
 #include "ipc/core/handshake.hpp"
-#include "node/node_log.hpp"
+#include "node/log/node_log.hpp"
 
 namespace cinnabar::ipc {
 

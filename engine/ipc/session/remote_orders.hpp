@@ -4,7 +4,7 @@
 #include "ipc/operator.pb.h"
 #include "ipc/session/orders.hpp"
 #include "ipc/tls/trust.hpp"
-#include "node/admission.hpp"
+#include "node/remote/admission.hpp"
 
 namespace cinnabar::ipc {
 

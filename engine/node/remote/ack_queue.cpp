@@ -1,0 +1,57 @@
+#include "node/remote/ack_queue.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/check.hpp"
+
+namespace cinnabar::node {
+
+namespace {
+
+bool may_leave(Lsn after, Lsn durable) {
+    return after.value == 0 || after < durable;
+}
+
+}  // namespace
+
+void AckQueue::add(NodeId to, const commit::Message& message, Lsn after) {
+    CNB_CHECK(std::holds_alternative<commit::Acknowledged>(message), {"type", message.index()});
+    std::lock_guard lock(mutex_);
+    pending_.push_back({after, to, std::get<commit::Acknowledged>(message)});
+    first_after_ = std::min(first_after_.load(), after);
+    if (std::exchange(is_flush_scheduled_, true)) return;
+    executor_.run_at(executor_.now() + kDelay, [this] { flush(); });
+}
+
+void AckQueue::send_durable() {
+    const Lsn first = first_after_;
+    if (first == kNone || !may_leave(first, log_.durable())) return;
+    const std::lock_guard sending(sending_);
+    std::unique_lock lock(mutex_);
+    const Lsn durable = log_.durable();
+    ready_.clear();
+    Lsn left = kNone;
+    std::erase_if(pending_, [&](const Pending& ack) {
+        if (may_leave(ack.after, durable)) return ready_.push_back(ack), true;
+        left = std::min(left, ack.after);
+        return false;
+    });
+    first_after_ = left;
+    lock.unlock();
+    for (const Pending& ack : ready_) transport_.send(ack.to, ack.message, 0);
+}
+
+void AckQueue::flush() {
+    Lsn last;
+    {
+        std::lock_guard lock(mutex_);
+        // An acknowledgement that is added during the force schedules another flush.
+        is_flush_scheduled_ = false;
+        for (const Pending& ack : pending_) last = std::max(last, ack.after);
+    }
+    if (last.value == 0 || log_.force(last)) send_durable();
+    const std::lock_guard another_thread_has_sent_its_own(sending_);
+}
+
+}  // namespace cinnabar::node
