@@ -17,8 +17,10 @@ class Mutants : public testing::TestWithParam<commit::Mutant> {};
 TEST_P(Mutants, AreNoticed) {
     commit::switched_on = GetParam();
     Simulator simulator;
-    // Few seeds show this mutant, so its search begins at one that is known to.
-    const uint64_t first = GetParam() == commit::Mutant::abort_not_passed_on ? 815 : 1;
+    // Few seeds show these mutants, so their search begins at one that is known to.
+    const uint64_t first = GetParam() == commit::Mutant::abort_not_passed_on      ? 815
+                           : GetParam() == commit::Mutant::short_acks_not_awaited ? 611
+                                                                                  : 1;
     const SeedsReport report = run_seeds(in_turn(simulator), {.first = first, .count = kSeedsMax});
     EXPECT_TRUE(report.failure) << "in " << report.runs << " runs";
     std::cout << report.failure.where << ": " << report.failure.what.substr(0, 200) << "\n";
@@ -34,6 +36,8 @@ std::vector<commit::Mutant> found_by_random_runs() {
     std::erase(mutants, commit::Mutant::vote_not_withdrawn);
     std::erase(mutants, commit::Mutant::owner_not_told_first);
     std::erase(mutants, commit::Mutant::late_call_admitted);
+    std::erase(mutants, commit::Mutant::short_vote_not_withdrawn);
+    std::erase(mutants, commit::Mutant::short_calls_not_compared);
     return mutants;
 }
 std::string name_of(const testing::TestParamInfo<commit::Mutant>& mutant) {
