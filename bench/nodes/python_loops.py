@@ -8,17 +8,11 @@ async handler, against one blocking client with a plain handler. All four take t
 """
 import asyncio
 import json
-import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Callable, Coroutine, Iterable
-from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "harness"))
-import harness  # noqa: E402
-sys.path.insert(0, f"{sys.argv[1]}/bindings/python")
-import cinnabar_log as cnb  # noqa: E402
+from python_rig import Rig, cnb, harness
 
 CALLS, TASKS, BLOCKING_TRANSFERS, TRANSFERS_OF_TASK = 4000, 64, 300, 30
 KEY_BYTES, VALUE_BYTES = 8, 56
@@ -46,12 +40,7 @@ def value_of(key: int) -> bytes:
     return key.to_bytes(KEY_BYTES, "little").ljust(VALUE_BYTES, b"v")
 
 
-def open_node(folder: str, number: int, values: Values, peers: list[str]) -> cnb.RpcNode:
-    cnb.create(pool := f"{folder}/{number}.pool")
-    return cnb.RpcNode(pool, [values], id=number, peers=peers, plain_text=True)
-
-
-async def serve(folder: str) -> None:
+def serve(rig: Rig, values: Values) -> None:
     async def put_async(request: cnb.AsyncRequest) -> None:
         await values.put_async(request.tid, request.payload)
 
@@ -61,12 +50,7 @@ async def serve(folder: str) -> None:
     def nothing(request: cnb.Request) -> None:
         pass
 
-    async with open_node(folder, 1, values := Values(), []) as node:
-        node.handle("nothing", nothing)
-        node.handle("put", put)
-        node.handle("put_async", put_async)
-        print(node.serve("tcp://127.0.0.1:0"), flush=True)
-        await asyncio.to_thread(sys.stdin.read)
+    rig.serve(values, {"nothing": nothing, "put": put, "put_async": put_async})
 
 
 class Client:
@@ -118,20 +102,14 @@ def measure(client: Client, rounds: int) -> dict[str, float]:
             **{name: harness.quartiles(values)["median"] for name, values in us.items()}}
 
 
-def main(rounds: int, disk: str) -> None:
-    with (tempfile.TemporaryDirectory(prefix="cinnabar-bench.", dir=disk) as folder,
-          subprocess.Popen([sys.executable, __file__, sys.argv[1], "serve", folder],
-                           stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process):
-        assert process.stdout
-        server = f"tcp://127.0.0.1:{int(process.stdout.readline())}"
-        with open_node(folder, 2, values := Values(), [server]) as node:
-            node.wait_for(server)
-            print(json.dumps(measure(Client(node, values, server), rounds)))
-            node.drain()
+def main() -> None:
+    rig, values = Rig(cnb.Options()), Values()
+    if rig.is_server:
+        return serve(rig, values)
+    rounds = int(sys.argv[2]) if sys.argv[2:] else 5
+    with rig.client(sys.argv[3] if sys.argv[3:] else "/var/tmp", values) as (node, server):
+        print(json.dumps(measure(Client(node, values, server), rounds)))
 
 
 if __name__ == "__main__":
-    if sys.argv[2:3] == ["serve"]:
-        asyncio.run(serve(sys.argv[3]))
-    else:
-        main(int(sys.argv[2]) if sys.argv[2:] else 5, sys.argv[3] if sys.argv[3:] else "/var/tmp")
+    main()

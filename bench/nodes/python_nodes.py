@@ -8,14 +8,9 @@ baseline: one call, whose handler logs 64 bytes and votes on its reply. Both tak
 import json
 import subprocess
 import sys
-import tempfile
 import time
-from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "harness"))
-import harness  # noqa: E402
-sys.path.insert(0, f"{sys.argv[1]}/bindings/python")
-import cinnabar_log as cnb  # noqa: E402
+from python_rig import Rig, cnb, harness
 
 TRANSACTIONS = 2000
 
@@ -29,19 +24,6 @@ class Records(cnb.Participant):
 
     def end(self, tid: cnb.Tid, outcome: cnb.Outcome) -> None:
         pass
-
-
-def open_node(folder: str, number: int, *participants: Records, peers: list[str]) -> cnb.RpcNode:
-    cnb.create(pool := f"{folder}/{number}.pool", pool_bytes=64 << 20)
-    return cnb.RpcNode(pool, participants, id=number, peers=peers, plain_text=True,
-                       options=cnb.Options(emulate="cache_line"))
-
-
-def serve(folder: str) -> None:
-    with open_node(folder, 1, records := Records(), peers=[]) as node:
-        node.handle("write", records.write)
-        print(node.serve("tcp://127.0.0.1:0"), flush=True)
-        sys.stdin.read()
 
 
 def grpc_us() -> float:
@@ -60,24 +42,22 @@ def python_us(node: cnb.RpcNode, server: str) -> float:
     return (time.perf_counter() - began) * 1e6 / TRANSACTIONS
 
 
-def measure(folder: str, rounds: int) -> dict[str, object]:
-    with subprocess.Popen([sys.executable, __file__, sys.argv[1], "serve", folder],
-                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
-        assert process.stdout
-        server = f"tcp://127.0.0.1:{int(process.stdout.readline())}"
-        with open_node(folder, 2, peers=[server]) as node:
-            node.wait_for(server)
-            python_us(node, server)
-            own, grpc = harness.interleave({0: lambda: python_us(node, server), 1: grpc_us},
-                                           rounds).values()
+def measure(rig: Rig, rounds: int) -> dict[str, object]:
+    with rig.client("/dev/shm") as (node, server):
+        python_us(node, server)
+        own, grpc = harness.interleave({0: lambda: python_us(node, server), 1: grpc_us},
+                                       rounds).values()
     return {"python_us": harness.quartiles(own)["median"],
             "grpc_us": harness.quartiles(grpc)["median"],
             "ratio_to_grpc": harness.ratio(grpc, own)["median"]}
 
 
+def main() -> None:
+    rig = Rig(cnb.Options(emulate="cache_line"))
+    if rig.is_server:
+        return rig.serve(records := Records(), {"write": records.write})
+    print(json.dumps(measure(rig, int(sys.argv[2]) if sys.argv[2:] else 5)))
+
+
 if __name__ == "__main__":
-    if sys.argv[2:3] == ["serve"]:
-        serve(sys.argv[3])
-        sys.exit()
-    with tempfile.TemporaryDirectory(prefix="cinnabar-bench.", dir="/dev/shm") as scratch:
-        print(json.dumps(measure(scratch, int(sys.argv[2]) if len(sys.argv) > 2 else 5)))
+    main()
