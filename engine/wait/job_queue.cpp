@@ -25,7 +25,7 @@ constexpr std::array<LaneLimit, kLaneCount> kLaneLimits = {{
     {SIZE_MAX, 0},  // handler
     {SIZE_MAX, 0},  // callback
 }};
-constexpr size_t kExtraJobsMax = 2048;
+constexpr size_t kExtraJobsMax = 2048, kWaitingJobsMax = 768;
 // This is above the number of blocking handlers that a node admits.
 constexpr size_t kRefusableJobsMax = 1022;
 
@@ -132,7 +132,9 @@ void JobQueue::tick(Time now) {
 
 inline void JobQueue::check_limit(Lane lane) {
     const Queue& queue = of(lane);
-    const bool is_at_limit = queue.running >= limit_of(lane).at_once + queue.extra ||
+    // Completions that wait for a lock or a call must not hold up the votes behind them.
+    const size_t waiting = lane == Lane::resumed ? std::min(queue.blocked, kWaitingJobsMax) : 0;
+    const bool is_at_limit = queue.running - waiting >= limit_of(lane).at_once + queue.extra ||
                              (lane == Lane::ordered && queue.running > queue.blocked);
     at_limit_ = is_at_limit ? at_limit_ | lane_set(lane) : at_limit_ & ~lane_set(lane);
 }

@@ -1,3 +1,4 @@
+// Jobs that wait for a force share it.
 #include "node/log/force_queue.hpp"
 
 #include "parts.hpp"

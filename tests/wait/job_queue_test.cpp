@@ -1,3 +1,4 @@
+// When a job may start, with a clock that the test moves.
 #include "wait/job_queue.hpp"
 
 #include <gtest/gtest.h>
@@ -46,6 +47,13 @@ TEST_F(QueuedJobs, BlockedStepsTakeThreadsSlowlyAndHoldUpNoOtherLane) {
     queue_.tick(now_ += microseconds(1000));
     EXPECT_EQ(start_all().size(), 1U);
     queue_.finish(Lane::step, false, {});
+    EXPECT_EQ(start_all().size(), 1U);
+}
+
+TEST_F(QueuedJobs, AResumedJobThatAnnouncesAWaitMakesRoomForAnother) {
+    push(Lane::resumed, 100);
+    EXPECT_EQ(start_all().size(), 32U);
+    queue_.on_blocking(Lane::resumed);
     EXPECT_EQ(start_all().size(), 1U);
 }
 

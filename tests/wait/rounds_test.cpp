@@ -117,8 +117,9 @@ TEST_P(Scheduler, TheLoopRunsItsOwnLanesAndNoOthers) {
         run_loop_until_idle();
         rounds_->post(Lane::handler, [loop] { EXPECT_NE(std::this_thread::get_id(), loop); });
         rounds_->post(Lane::callback, [this, loop] {
+            if (std::this_thread::get_id() != loop) return;
             EXPECT_FALSE(rounds_->run_in_loop(kOfLoop));
-            if (std::this_thread::get_id() == loop) ++count_;
+            ++count_;
         });
         ASSERT_TRUE(is_loop_called(60'000));
     }
@@ -147,6 +148,15 @@ TEST_P(Scheduler, ALoopThatAnnouncesAWaitLeavesAllItsNodes) {
     announce_blocking();
     EXPECT_EQ(rounds_->role(), RoundRole::none);
     EXPECT_EQ(other->role(), RoundRole::none);
+}
+
+TEST_P(Scheduler, ALoopThatCannotLeadIsNotCalledForEver) {
+    run_loop_until_idle();
+    announce_blocking();
+    ASSERT_TRUE(is_loop_called(60'000));
+    rounds_->dismiss_loop();
+    EXPECT_FALSE(rounds_->run_in_loop(kOfLoop));
+    EXPECT_FALSE(is_loop_called());
 }
 
 // Each source sends to itself, so one lost wake-up stops its chain.
