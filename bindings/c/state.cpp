@@ -183,6 +183,8 @@ class State final : public LoggedState, public ServiceMember {
     OwnRecordCache own_records;
 
   private:
+    // asyncio leads without being asked, and a program's apply may wait for its loop.
+    bool may_block_event_loop() const noexcept override { return true; }
     void apply(const Fields& record) override { deliver(callbacks_.apply, record); }
     void load(const Fields& record) override {
         deliver(callbacks_.load != nullptr ? callbacks_.load : callbacks_.apply, record);

@@ -26,6 +26,9 @@ constexpr LaneSet lane_set(Lanes... lanes) {
     return ((1U << static_cast<unsigned>(lanes)) | ...);
 }
 
+// These jobs call participants.
+inline constexpr LaneSet kCommitLanes = lane_set(Lane::step, Lane::resumed, Lane::ordered);
+
 class JobQueue {
   public:
     using Time = Executor::Clock::time_point;

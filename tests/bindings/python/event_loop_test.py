@@ -335,20 +335,26 @@ def test_a_plain_handler_keeps_its_thread_locals():
 
 
 @in_loop
-async def test_the_loop_leads_its_nodes_and_leaves_no_descriptor_behind():
-    threads = set()
+async def test_a_loop_that_leads_runs_no_apply_and_leaves_no_descriptor_behind():
+    loop = asyncio.get_running_loop()
 
     class Watched(Counter):
+        is_open = False
+
         def apply(self, record):
-            threads.add(threading.current_thread())
+            if self.is_open:
+                asyncio.run_coroutine_threadsafe(asyncio.sleep(0), loop).result(30)
+                self.value += 1
 
     async def use_nodes():
         with open_server(counter := Watched("counter")) as server:
             with await connect(server, increment=counter.increment) as client:
-                threads.clear()
-                while threading.current_thread() not in threads:
+                counter.is_open = True
+                for _ in range(5):
                     async with client.begin() as transaction:
                         await client.call_async(transaction, SERVER, "increment")
+                await soon(lambda: counter.value == 5)
+                assert server._leader().is_active() and client._leader().is_active()
         await asyncio.sleep(0.01)
 
     await use_nodes()

@@ -91,6 +91,37 @@ TEST_P(LeadingLoop, AStuckLoopHoldsUpNoCommit) {
     EXPECT_EQ(server_->value(), "value");
 }
 
+TEST_P(LeadingLoop, GoesOnWhileACommitWaitsForACheckpoint) {
+    struct Slow final : LoggedState {
+        Slow() : LoggedState("slow") {}
+        using LoggedState::write;
+        void apply(const Fields& /*record*/) override { is_applied = true; }
+        void save(const Emit& /*emit*/) const override {
+            is_saving = true;
+            EXPECT_TRUE(soon([this] { return !is_saving; }));
+        }
+        mutable std::atomic<bool> is_saving = false, is_applied = false;
+    } state;
+    server_ = start({});
+    server_->rpc.reset();
+    server_->rpc = must(RpcNode::open(make_pool(1), {.services = {&state}}, {.plain_text = true}));
+    must(server_->rpc->handle("write", [&](const RpcRequest& in) {
+        return state.write(in.tid, "key", {"value"}).map([] { return std::string(); });
+    }));
+    must(server_->rpc->serve(server_->address = "ipc://" + file_at("slow.socket")));
+    client_ = start({server_.get()});
+    {
+        const std::jthread checkpoint([&] { must(state.write_checkpoint()); });
+        run_until([&] { return state.is_saving.load(); });
+        transfer("write");
+        run_until([turns = 0]() mutable { return ++turns == 50; });
+        EXPECT_FALSE(state.is_applied);
+        state.is_saving = false;
+    }
+    run_until([&] { return state.is_applied.load(); });
+    server_.reset();
+}
+
 TEST_P(LeadingLoop, ACloseDoesNotWaitForCallsThatItsLoopShouldAnswer) {
     start_both();
     std::optional<RpcResponder> kept;
