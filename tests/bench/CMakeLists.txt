@@ -19,10 +19,10 @@ if(TARGET cinnabar_rocksdb_bench)
                          PASS_REGULAR_EXPRESSION "writers:8.* ratio=[0-9]")
 endif()
 
-if(TARGET cinnabar_transfer_bench)    # A transfer makes fewer than 20 allocations.
+if(TARGET cinnabar_transfer_bench)    # A transfer makes fewer than 10 allocations.
     add_test(NAME bench.transfer COMMAND cinnabar_transfer_bench tcp-emulated-1 . 1)
     set_tests_properties(bench.transfer PROPERTIES TIMEOUT 300 PASS_REGULAR_EXPRESSION
-                         "tcp-emulated-1 +[0-9.]+ +[0-9.]+ +[0-9.]+ +1?[0-9][.][0-9] ")
+                         "tcp-emulated-1 +[0-9.]+ +[0-9.]+ +[0-9.]+ +[0-9][.][0-9]+ ")
 endif()
 
 if(TARGET cinnabar_store_bench)

@@ -2,13 +2,14 @@
 // usage: cinnabar_budget FOLDER CALLS. It prints how many transactions were counted.
 //
 // Both nodes are in this process. Without calls, one transaction runs at a time. With calls, one
-// thread has 64 in flight.
+// thread leads both and has 64 in flight.
+#include <poll.h>
 #include <valgrind/callgrind.h>
 
+#include <array>
 #include <atomic>
 #include <cstdio>
 #include <deque>
-#include <future>
 #include <string>
 #include <vector>
 
@@ -47,21 +48,26 @@ struct Member {
     std::unique_ptr<RpcNode> rpc;
 };
 
-// Starts an operation for each transaction, and waits for all completions.
+// Starts an operation for each transaction, and leads both nodes until all have completed.
 template <class Start>
-void for_all(const Start& start) {
+void for_all(const Member& client, const Member& server, const Start& start) {
     std::atomic<int> left = kInFlight;
-    std::promise<void> all_done;
-    const std::future<void> end = all_done.get_future();
+    client.rpc->run_round();
     for (int i = 0; i < kInFlight; ++i)
         value_or_exit(start(i, [&](auto result) {
             value_or_exit(std::move(result));
-            if (--left == 0) std::promise<void>(std::move(all_done)).set_value();
+            --left;
         }));
-    end.wait();
+    std::array work = {pollfd{client.rpc->descriptor(), POLLIN, 0},
+                       pollfd{server.rpc->descriptor(), POLLIN, 0}};
+    while (left > 0) {
+        const bool is_client_busy = client.rpc->run_round();
+        if (!server.rpc->run_round() && !is_client_busy) ::poll(work.data(), work.size(), 10);
+    }
 }
 
-void run_round(Member& client, const std::string& address, int calls, int round) {
+void run_round(Member& client, const Member& server, const std::string& address, int calls,
+               int round) {
     const auto key = [&](int i) { return std::to_string(round * kInFlight + i); };
     std::deque<Transaction> all;
     for (int i = 0; i < kInFlight; ++i) {
@@ -70,20 +76,20 @@ void run_round(Member& client, const std::string& address, int calls, int round)
         if (calls == 0) value_or_exit(transaction.commit());
     }
     for (int call = 0; call < calls; ++call)
-        for_all([&](int i, auto done) {
+        for_all(client, server, [&](int i, auto done) {
             const Attachment attached(all[i].tid());
             return client.rpc->call_async(address, "put", key(i), done);
         });
-    if (calls != 0) for_all([&](int i, auto done) { return all[i].commit_async(done); });
+    if (calls != 0)
+        for_all(client, server, [&](int i, auto done) { return all[i].commit_async(done); });
 }
 
 bool count(const std::string& folder, int calls) {
     const std::string address = "ipc://" + folder + "/socket";
     Member server(folder, 1, {});
-    value_or_exit(server.rpc->handle("put", [&](const RpcRequest& request) {
-        return server.counter.put(request.tid, std::string(request.payload)).map([] {
-            return std::string();
-        });
+    value_or_exit(server.rpc->handle_async("put", [&](const RpcResponder& call) {
+        value_or_exit(server.counter.put(call.tid(), std::string(call.payload())));
+        value_or_exit(call.respond(std::string()));
     }));
     value_or_exit(server.rpc->serve(address));
     Member client(folder, 2, {address});
@@ -91,7 +97,7 @@ bool count(const std::string& folder, int calls) {
     CALLGRIND_START_INSTRUMENTATION;
     for (int round = 0; round < kWarmRounds + kCountedRounds; ++round) {
         if (round == kWarmRounds) CALLGRIND_ZERO_STATS;
-        run_round(client, address, calls, round);
+        run_round(client, server, address, calls, round);
     }
     CALLGRIND_STOP_INSTRUMENTATION;
     value_or_exit(client.rpc->node().drain(kPatience));

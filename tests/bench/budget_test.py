@@ -36,13 +36,13 @@ class Budget(unittest.TestCase):
         self.assertGreater(count, budget / 2, "lower the budget")
 
     def test_a_local_commit(self):
-        self.check(calls=0, budget=7_000)
+        self.check(calls=0, budget=6_700)
 
     def test_a_transfer(self):
-        self.check(calls=1, budget=70_000)
+        self.check(calls=1, budget=43_000)
 
     def test_a_transfer_with_two_calls(self):
-        self.check(calls=2, budget=110_000)
+        self.check(calls=2, budget=68_000)
 
 
 if __name__ == "__main__":
