@@ -35,6 +35,7 @@ class Script final : private SessionEffects {
     Sessions core;
     bool lacks_memory = false;  // For the next packet.
     int duplicates = 0;
+    size_t lost_messages = 0;
     std::vector<SessionId> dialled;
     std::map<SessionId, std::string> ended;
     std::map<SessionId, v1::Packet> last_sent;
@@ -57,7 +58,7 @@ class Script final : private SessionEffects {
     void lose(SessionId /*id*/, const NodeLife& peer) override {
         telling_ = [this, peer] { core.on_lost(peer.node); };
     }
-    void undelivered(std::vector<Letter> /*letters*/) override {}
+    void undelivered(std::vector<Letter> letters) override { lost_messages += letters.size(); }
     void drop_address_record(Lsn /*record*/) override {}
     void notice(const std::string& /*text*/) override {}
     void count_refusal(node::Refused /*why*/, const Error& /*error*/) override {}
@@ -88,6 +89,18 @@ TEST(SessionRule, ASecondProcessWithOneIdIsRefusedAndTheFirstKeepsItsSession) {
         const SessionId second = script.accept({.life = kSecond.life, .salt = 9});
         return script.ended[second].starts_with("two nodes have the same id 2") &&
                script.core.met({2}).session == first;
+    });
+}
+
+TEST(SessionRule, AMessageThatHasWaitedForAFailedHandshakeIsReportedAsLost) {
+    expect_rule(Mutant::loss_not_reported, [](Script& script) {
+        const SessionId id = script.core.on_accepted(false);
+        script.core.on_packet(id, hello_of(kSecond, 1), true);
+        script.settle();
+        EXPECT_TRUE(script.core.send({kSecond.life.node, commit::Prepare{}}));
+        script.core.on_end(id, "the connection was reset");
+        script.settle();
+        return script.lost_messages == 1;
     });
 }
 

@@ -101,7 +101,8 @@ std::vector<ipc::Mutant> found_by_random_runs() {
         mutants.push_back(static_cast<ipc::Mutant>(i));
     for (const ipc::Mutant other :
          {duplicate_id_accepted, version_not_checked, register_not_checked, tunnel_outlives_carrier,
-          no_detour, address_not_logged, other_file_is_restart, address_follows_id})
+          no_detour, address_not_logged, other_file_is_restart, address_follows_id,
+          loss_not_reported})
         std::erase(mutants, other);
     return mutants;
 }
