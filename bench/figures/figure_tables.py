@@ -396,6 +396,8 @@ def readme(runs: Runs) -> Table:
              times(one_transaction(runs, "ucx")["ratio_to_grpc"]["median"])],
             ["time of such a transaction over TCP", "a bare two-phase commit",
              one_transfer(runs, "ratio_to_floor", clients=1)],
+            ["the same with 64 in flight in an Asio loop", "a bare two-phase commit",
+             one_transfer(runs, "ratio_to_floor", event_loops=True)],
             ["the same with 16 clients and TLS", "plain text",
              one_transfer(runs, "ratio_to_plain_text", tls=True)]]
 
