@@ -71,7 +71,6 @@ int main(int argc, char** argv) {
     options.create_if_missing = true;
     options.max_file_opening_threads = 1;
     options.allow_fallocate = false;
-    options.disable_auto_compactions = std::filesystem::exists(folder + "/no-compactions");
     options.info_log = std::make_shared<rocksdb::Logger>(rocksdb::NUM_INFO_LOG_LEVELS);
     std::shared_ptr<rocksdb::Env> env;
     rocksdb::DB* opened = nullptr;

@@ -231,8 +231,6 @@ class Advice(PluginTest):
         """Returns the name of the newest WAL file in that pool. It has been flushed since."""
         shutil.rmtree("data")
         os.mkdir("data")
-        # After a kill during a compaction, RocksDB's repair adopts its inputs beside its output.
-        pathlib.Path("data/no-compactions").touch()
         with self.writer(5, 1) as writer:
             try:
                 writer.stdout.readline()
