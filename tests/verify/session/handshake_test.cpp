@@ -96,7 +96,9 @@ TEST(SessionRule, AMessageThatHasWaitedForAFailedHandshakeIsReportedAsLost) {
     expect_rule(Mutant::loss_not_reported, [](Script& script) {
         const SessionId id = script.core.on_accepted(false);
         script.core.on_packet(id, hello_of(kSecond, 1), true);
-        script.settle();
+        v1::Packet ready;
+        ready.mutable_ready();
+        script.core.on_packet(id, ready, true);
         EXPECT_TRUE(script.core.send({kSecond.life.node, commit::Prepare{}}));
         script.core.on_end(id, "the connection was reset");
         script.settle();
