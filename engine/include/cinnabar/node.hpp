@@ -372,7 +372,8 @@ class Transaction {
     // outcome later. Destroying the node completes the local commits, and reports the others as
     // undecided. Errors (then `done` is never called, and the transaction goes on): working;
     // over_limit (kCommitsInFlightMax); invalid_argument (an empty function); failed (the node is
-    // closing).
+    // closing). `done` may also run within RpcNode::run_round. The completions of transactions
+    // that have called other nodes may run concurrently.
     Result<void> commit_async(std::function<void(Result<void>)> done);
     // Undoes everything, unless it has ended.
     void abort();
