@@ -271,6 +271,19 @@ void Database::set_flushed_wals_aside() {
     }
 }
 
+void Database::set_unlisted_wals_aside(const Path& wal_folder) {
+    std::unique_lock lock(mutex_);
+    const uint64_t pool_id = owner_.pool_id;
+    lock.unlock();
+    if (!pool_->is_older_than(wal_folder, pool_id)) return;
+    for (const auto& [name, wal] : pool_->written_files(pool_id)) {
+        const Path file = wal_folder / name;
+        if (name.empty() || fs::exists(file)) continue;
+        move_to_lost(*pool_, wal, file, current_);
+        release_wal(file, wal);
+    }
+}
+
 void Database::close() {
     std::lock_guard lock(mutex_);
     if (is_claimed_ && CurrentFile::read(current_).token == token_) set_token(draw_number());

@@ -30,6 +30,9 @@ class Database {
     void release_wal(const Path& file, const Placeholder& wal);
     // Moves the WAL files that a repair must not replay to the folder `lost`, as plain files.
     void set_flushed_wals_aside();
+    // The same for the files that only an older copy of the pool still has. Call it before a repair
+    // removes the placeholders that show the pool's age, or the next open restores those files.
+    void set_unlisted_wals_aside(const Path& wal_folder);
     // Changes the token, so that a copy of the pool from this run is refused.
     void close();
     // CURRENT is about to be deleted. The placeholders become ordinary files, which a restore may

@@ -121,9 +121,11 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
                 sync_folder(folder_of(to));  // RocksDB has not synced the new manifest's name.
             }
             const auto wal = Placeholder::read(from);
-            if (!wal || is_same(from, to) ||
-                (is_repair && !caught_any([&] { pool()->size_of(*wal); })))
+            if (!wal || is_same(from, to)) return target()->RenameFile(from, to, io, debug);
+            if (is_repair && !caught_any([&] { pool()->size_of(*wal); })) {
+                if (const auto open = database()) open->set_unlisted_wals_aside(folder_of(from));
                 return target()->RenameFile(from, to, io, debug);
+            }
             if (to.ends_with(".trash"))  // SstFileManager deletes it later.
                 replace_file(to, from, "");
             else

@@ -5,7 +5,6 @@ import random
 import re
 import shlex
 import shutil
-import signal
 import subprocess
 import tarfile
 import time
@@ -227,41 +226,32 @@ class Advice(PluginTest):
         self.repair_as_advised()
         self.check_works("ab")
 
-    def crash_and_restore_an_earlier_pool(self) -> str:
-        """Returns the name of the newest WAL file in that pool. It has been flushed since."""
-        shutil.rmtree("data")
-        os.mkdir("data")
-        with self.writer(5, 1) as writer:
-            try:
-                writer.stdout.readline()
-                writer.send_signal(signal.SIGSTOP)
-                os.waitpid(writer.pid, os.WUNTRACED)
-                shutil.copy("data/pool", "old")
-                copied = max(pathlib.Path("data/db").glob("*.log"))
-                writer.send_signal(signal.SIGCONT)
-                while int(min(pathlib.Path("data/db").glob("*.log")).stem) < int(copied.stem) + 20:
-                    self.assertTrue(writer.stdout.readline())
-            finally:
-                writer.kill()
-        os.replace("old", "data/pool")
-        return copied.name
+    def overwrite_and_restore_an_earlier_pool(self) -> None:
+        """The writer crashes. The table files have the new values, and the pool the old ones."""
+        self.call(*PLUGIN, CLIENT, "overwrite", "data")
+        os.replace("data/old", "data/pool")
 
     def test_a_copy_of_the_pool_from_earlier_in_a_run_that_crashed(self) -> None:
-        flushed = self.crash_and_restore_an_earlier_pool()
+        self.overwrite_and_restore_an_earlier_pool()
         self.repair_as_advised()
-        self.check_not_replayed(flushed)
+        self.check_works("ab")
 
     def test_a_copy_of_the_pool_from_earlier_and_a_lost_current(self) -> None:
-        flushed = self.crash_and_restore_an_earlier_pool()
+        self.overwrite_and_restore_an_earlier_pool()
         os.remove("data/db/CURRENT")
         self.ok("export-rocksdb", "data/pool", "data/db", "--salvage")
         self.ldb("repair")
-        self.check_not_replayed(flushed)
+        self.check_works("ab")
+
+    def test_a_copy_of_the_pool_from_earlier_and_a_lost_manifest(self) -> None:
+        self.overwrite_and_restore_an_earlier_pool()
+        for manifest in pathlib.Path("data/db").glob("MANIFEST-*"):
+            manifest.unlink()
+        self.ldb("repair")
+        self.check_works("ab")
 
     def overwrite_and_keep_only_an_earlier_pool(self) -> None:
-        """Afterwards the table files have the new values, and the pool has the old ones."""
-        self.call(*PLUGIN, CLIENT, "overwrite", "data")
-        os.replace("data/old", "data/pool")
+        self.overwrite_and_restore_an_earlier_pool()
         for log in pathlib.Path("data/db").glob("*.log"):
             log.unlink()
 
@@ -314,12 +304,6 @@ class Advice(PluginTest):
         self.ok("export-rocksdb", "data/pool", "data/db", "--salvage")
         self.ldb("repair")
         self.check_works("ab")
-
-    def check_not_replayed(self, flushed: str) -> None:
-        replayed = [log.name for log in pathlib.Path("data/db/lost").glob("*.log")]
-        self.assertGreater(min(replayed), flushed, "flushed writes were replayed again")
-        self.ldb("put", "z", "1")
-        self.assertEqual(self.ldb("get", "0"), "a\n")
 
     def test_a_database_that_has_lost_its_pool_and_its_manifest(self) -> None:
         for file in "data/pool", *pathlib.Path("data/db").glob("MANIFEST-*"):
