@@ -91,17 +91,23 @@ bool CallTracker::has_released(NodeId node) const {
     return received != report->heard.end() && received->calls.includes(callee->calls);
 }
 
-bool CallTracker::has_only_prepared_leaves() const {
+bool CallTracker::is_from_leaf(const Report& report) const {
+    const auto callee = std::ranges::find(callees_, report.node, &Callee::node);
+    if (callee == callees_.end()) return false;
+    return mutant(Mutant::short_calls_not_compared) ||
+           (report.made.empty() && report.heard.size() == 1 &&
+            report.heard.front().node == incarnation_ &&
+            report.heard.front().calls == callee->calls);
+}
+
+bool CallTracker::has_only_leaves() const {
     auto other_reports = reports_.end() - reports_.begin();
     for (const Callee& callee : callees_) {
         if (callee.calls.empty()) continue;
         const Report* const report = reports_.find(callee.id());
-        if (report == nullptr || report->node != callee.node || report->vote != Vote::recoverable)
+        if (report == nullptr || report->vote == Vote::abort || report->vote == Vote::read_only ||
+            !is_from_leaf(*report))
             return false;
-        const bool covers_all = report->made.empty() && report->heard.size() == 1 &&
-                                report->heard.front().node == incarnation_ &&
-                                report->heard.front().calls == callee.calls;
-        if (!covers_all && !mutant(Mutant::short_calls_not_compared)) return false;
         --other_reports;
     }
     return other_reports == 0 && open_calls_ == 0 && callers_.empty();

@@ -57,9 +57,11 @@ class CallTracker {
     bool has_released(NodeId node) const;
     // Returns whether the loss of `peer` may lose work that this node's calls did there.
     bool has_calls_at_risk(const NodeLife& peer, bool is_former_owner) const;
-    // Returns whether this node can decide at once: no call is open, and each node at which a call
-    // has left something has called no other, and has voted recoverable on all its calls.
-    bool has_only_prepared_leaves() const;
+    // Returns whether the report counts all of this node's calls to its sender, and no others.
+    bool is_from_leaf(const Report& report) const;
+    // Returns whether no call is open, and each node at which a call has left something is a leaf
+    // that has prepared, or has yet to vote.
+    bool has_only_leaves() const;
 
     // Calls `visit` with each callee at which calls may have left something behind.
     template <class Visit>

@@ -39,6 +39,7 @@ namespace cinnabar::commit {
     X(short_ack_early)                                                                       \
     X(short_vote_not_withdrawn)                                                              \
     X(short_calls_not_compared)                                                              \
+    X(short_votes_not_awaited)                                                               \
     X(short_acks_not_awaited)
 
 enum class Mutant : uint8_t {

@@ -79,7 +79,8 @@ void Promotion::replay_owner(Branch& branch, ShortState::Stage stage) const {
     replay_finished_work(branch);
     if (stage == Stage::working) return replay_open_work(branch);
 
-    if (stage != Stage::awaits_acks) branch.resumed = std::make_unique<Actions>();
+    if (stage != Stage::awaits_votes && stage != Stage::awaits_acks)
+        branch.resumed = std::make_unique<Actions>();
     Actions* const actions = branch.resumed.get();
     if (stage == Stage::aborted) {
         replay(branch, commit::RequestAbort{tid}, actions);
@@ -103,9 +104,13 @@ void Promotion::replay_leaf(Branch& branch, ShortState::Stage stage) const {
     LeafState& leaf = branch.leaf();
     if (stage != Stage::replied) leaf.resumed = std::make_unique<Actions>();
     Actions* const of_vote = stage == Stage::voting ? leaf.resumed.get() : nullptr;
-    replay(branch,
-           commit::HandlerLeft{call, {}, leaf.votes_early ? EarlyVote::leaf : EarlyVote::off, true},
-           of_vote);
+    if (leaf.poll == LeafState::Poll::early)
+        replay(branch, commit::HandlerLeft{call, {}, EarlyVote::leaf, true}, of_vote);
+    else
+        replay(branch, commit::HandlerLeft{call, {}, EarlyVote::off, true});
+    if (leaf.poll == LeafState::Poll::requested)
+        replay(branch, commit::Received{call.caller, commit::Prepare{branch.tid, call.caller}},
+               of_vote);
     replay_votes(branch, of_vote, leaf.prepare_record);
     if (stage != Stage::committed) return;
     const commit::Ended outcome{branch.tid, Outcome::committed, {}, to_.self()};
@@ -114,8 +119,8 @@ void Promotion::replay_leaf(Branch& branch, ShortState::Stage stage) const {
     replay_notifications(branch, leaf.resumed.get());
 }
 
-// Returns the last call, whose handler is then running. Of the votes on earlier replies, the
-// machine keeps only that one was logged.
+// Leaves at least one handler running, and returns the call that has returned last. The machine
+// only counts handlers. Of the votes on earlier replies, it keeps only that one was logged.
 commit::CallTag Promotion::replay_calls(Branch& branch) const {
     constexpr Lsn kWithdrawnRecord{1};
     const Tid& tid = branch.tid;
@@ -123,18 +128,23 @@ commit::CallTag Promotion::replay_calls(Branch& branch) const {
     commit::CallTag call{tid, tid.birth, to_.self(), leaf.first_call, tid.birth};
     replay(branch, commit::CallArrived{call, {}, ServiceClass::stateless});
     replay_finished_work(branch);
-    while (call.number != leaf.last_call) {
-        const bool prepares = leaf.has_withdrawn && call.number == leaf.first_call;
-        replay(branch,
-               commit::HandlerLeft{call, {}, prepares ? EarlyVote::leaf : EarlyVote::off, true});
+    uint32_t running = 1;
+    if (leaf.has_withdrawn) {
+        replay(branch, commit::HandlerLeft{call, {}, EarlyVote::leaf, true});
+        --running;
         for (Participation& part : branch.participations)
             if (const uint32_t request = std::exchange(part.queued_request, 0))
                 replay(branch, commit::VoteGiven{tid, part.service, request, Vote::recoverable},
                        nullptr, kWithdrawnRecord);
+    }
+    for (; call.number != leaf.last_call; ++running) {
         ++call.number;
         replay(branch, commit::CallArrived{call, {}, ServiceClass::stateless}, nullptr,
                kWithdrawnRecord);
     }
+    for (; running > std::max(leaf.handlers, 1U); --running)
+        replay(branch, commit::HandlerLeft{call, {}, EarlyVote::off, true});
+    call.number = leaf.returned_call;
     return call;
 }
 

@@ -37,7 +37,8 @@ class TransactionTable {
         if (const Branch* branch = find_short(tid))
             return branch->path.stage == ShortState::Stage::working ||
                    branch->path.stage == ShortState::Stage::voting ||
-                   branch->path.stage == ShortState::Stage::replied;
+                   branch->path.stage == ShortState::Stage::replied ||
+                   branch->path.stage == ShortState::Stage::awaits_votes;
         const commit::Transaction* transaction = find(tid);
         return transaction != nullptr && transaction->outcome() == Outcome::undecided;
     }

@@ -25,7 +25,8 @@ TEST_P(ShortPath, PromotionAfterAnyEventChangesNoRecordPacketOrCallback) {
         }
         stayed_short += !trio.has_met_machine;
     }
-    EXPECT_GT(stayed_short, plans / 5);
+    std::printf("%lu of %lu plans stayed on the short path\n", stayed_short, plans);
+    EXPECT_GT(stayed_short, plans / 3);
 }
 
 }  // namespace

@@ -35,17 +35,20 @@ class Trio {
         work(sites_[0]);
         for (uint64_t calls = 1 + random_() % 4; calls > 0; --calls) {
             call(sites_[1 + random_() % 2]);
-            if (calls == 1 || !one_in(15)) deliver_all();
+            if (calls == 1 || !one_in(4)) deliver_all();
         }
-        must(owner.finish(branch, !one_in(12), [this](const End& end) {
-            trace_.push_back(std::string(name_of(end.outcome)) + " " + text_of(end.cause) + " " +
-                             std::to_string(end.cost.forces()) + " " +
-                             std::to_string(end.cost.messages()));
+        std::string result;
+        must(owner.finish(branch, !one_in(12), [&](const End& end) {
+            // The owner may learn of an abort before or after the others.
+            if (end.outcome == Outcome::committed) trace_.emplace_back("the owner learns it");
+            result = std::string(name_of(end.outcome)) + " " + text_of(end.cause) + " " +
+                     std::to_string(end.cost.forces()) + " " + std::to_string(end.cost.messages());
         }));
         note("has finished");
         deliver_all();
         executor_.advance(AckQueue::kDelay);
         deliver_all();
+        trace_.push_back(result);
         for (Site& site : sites_) note_results(site);
         trace_.push_back(std::to_string(std::exchange(alarms_, 0)) + " alarms");
         return std::exchange(trace_, {});
@@ -104,6 +107,9 @@ class Trio {
     bool one_in(uint64_t cases) { return random_() % cases == 0; }
     void note(std::string event) {
         trace_.push_back(std::move(event));
+        count_event();
+    }
+    void count_event() {
         for (const Site& site : sites_) {
             Driver& driver = site.manager->driver();
             if (events >= promoted_at_) driver.promotion().promote(tid_);
@@ -114,6 +120,8 @@ class Trio {
     void deliver_all() {
         for (; executor_.advance({}), !packets_.empty(); packets_.pop_front()) {
             packets_.front()();
+            count_event();  // Its effects may have been left to a job.
+            executor_.advance({});
             note("delivered");
         }
     }
@@ -128,7 +136,7 @@ class Trio {
             work(callee);
             packets_.emplace_back([this, &callee, made] {
                 callee.manager->remote().leave(made.tag,
-                                               one_in(10) ? EarlyVote::off : EarlyVote::leaf);
+                                               one_in(3) ? EarlyVote::off : EarlyVote::leaf);
             });
         });
     }

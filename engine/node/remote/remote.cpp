@@ -200,7 +200,7 @@ void Remote::leave(const commit::CallTag& call, EarlyVote early, Services called
     ShardLock lock(to_.mutex.of(call.tid));
     if (Branch* const branch = to_.table.find_short(call.tid)) {
         if (called != Services::elsewhere && peers_.is_connected(call.caller.node) &&
-            leaf_path_.end_call(*branch, early, called, lock))
+            leaf_path_.end_call(*branch, call.number, early, called, lock))
             return;
         driver_.promotion().promote(*branch);
     }
@@ -236,6 +236,25 @@ bool Remote::receive_on_short_path(const NodeLife& from, const commit::Message& 
     if (branch == nullptr) return false;
     if (const auto* ack = std::get_if<commit::Acknowledged>(&message))
         return driver_.owner_path().take_ack(*branch, from, *ack);
+    if (const auto* voted = std::get_if<commit::Voted>(&message)) {
+        if (!driver_.owner_path().take_vote(*branch, from, *voted)) return false;
+        if (branch->path.stage == ShortState::Stage::committed)
+            driver_.complete_commit(*branch, lock, called);
+        return true;
+    }
+    if (const auto* request = std::get_if<commit::Prepare>(&message)) {
+        if (!LeafPath::can_prepare(*branch, from, *request)) return false;
+        if (called != Services::elsewhere) {
+            leaf_path_.prepare(*branch, called, lock);
+            return true;
+        }
+        lock.unlock();
+        // The job receives it again. An abort may overtake it, as it may on another route.
+        to_.executor.post(Lane::step, [this, tid] {
+            receive(tid.birth, commit::Prepare{tid, tid.birth}, Services::without_waiting);
+        });
+        return true;
+    }
     const auto* outcome = std::get_if<commit::Ended>(&message);
     if (outcome == nullptr || !leaf_path_.take_commit(*branch, from, *outcome)) return false;
     lock.unlock();

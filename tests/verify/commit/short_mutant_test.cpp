@@ -36,7 +36,7 @@ TEST_P(ShortPathMutant, CallsNotCompared) {
     ASSERT_TRUE(calls.end_call(kPeer, calls.begin_call(kPeer).value(), &reply));
     for (const auto mutant : {commit::Mutant::none, commit::Mutant::short_calls_not_compared}) {
         commit::switched_on = mutant;
-        EXPECT_EQ(calls.has_only_prepared_leaves(), mutant != commit::Mutant::none);
+        EXPECT_EQ(calls.has_only_leaves(), mutant != commit::Mutant::none);
     }
 }
 
