@@ -5,6 +5,7 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <span>
 #include <utility>
 
 namespace cinnabar {
@@ -49,6 +50,14 @@ class Executor {
 
     // An executor without rounds needs none of the rest, and runs every job as a task.
     virtual void post(Lane /*lane*/, std::function<void()> job) { run_soon(std::move(job)); }
+    struct Job {
+        Lane lane;
+        std::function<void()> run;
+    };
+    // It moves from the jobs. A thread that it wakes finds them all.
+    virtual void post_all(std::span<Job> jobs) {
+        for (Job& job : jobs) post(job.lane, std::move(job.run));
+    }
     virtual void post_at(Clock::time_point when, Lane /*lane*/, std::function<void()> job) {
         run_at(when, std::move(job));
     }

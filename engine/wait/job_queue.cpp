@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "base/tid_map.hpp"
 
 namespace cinnabar {
 
@@ -26,6 +27,8 @@ constexpr std::array<LaneLimit, kLaneCount> kLaneLimits = {{
     {SIZE_MAX, 0},  // callback
 }};
 constexpr size_t kExtraJobsMax = 2048, kWaitingJobsMax = 768;
+// A lane that never runs empty drops its used entries when it has at least so many.
+constexpr size_t kUsedEntriesMin = 256;
 // This is above the number of blocking handlers that a node admits.
 constexpr size_t kRefusableJobsMax = 1022;
 
@@ -48,7 +51,7 @@ Lane first_of(LaneSet lanes) {
 }  // namespace
 
 void JobQueue::push(Lane lane, std::function<void()>&& job) {
-    of(lane).entries.push_back({std::move(job), lane == Lane::resumed ? 0 : ++serial_});
+    of(lane).entries.emplace_back(std::move(job), lane == Lane::resumed ? 0 : ++serial_);
     queued_ |= lane_set(lane);
 }
 
@@ -62,8 +65,7 @@ Lane JobQueue::next_of(LaneSet lanes) const {
     CNB_CHECK(lanes != 0 && (lanes & ~ready()) == 0, {"lanes", lanes});
     Lane oldest = first_of(lanes);
     for (LaneSet rest = lanes & (lanes - 1); rest != 0; rest &= rest - 1)
-        if (of(first_of(rest)).entries.front().serial < of(oldest).entries.front().serial)
-            oldest = first_of(rest);
+        if (of(first_of(rest)).first_serial() < of(oldest).first_serial()) oldest = first_of(rest);
     return oldest;
 }
 
@@ -84,9 +86,16 @@ bool JobQueue::has_room_for_handler() const {
 std::function<void()> JobQueue::start(Lane lane, Time now) {
     CNB_CHECK((ready() & lane_set(lane)) != 0);
     Queue& queue = of(lane);
-    std::function<void()> job = std::move(queue.entries.front().job);
-    queue.entries.pop_front();
-    if (queue.entries.empty()) queued_ &= ~lane_set(lane);
+    std::vector<Entry>& entries = queue.entries;
+    std::function<void()> job = std::move(entries[queue.started++].job);
+    if (queue.started == entries.size()) {
+        clear_for_reuse(entries);
+        queue.started = 0;
+        queued_ &= ~lane_set(lane);
+    } else if (queue.started >= kUsedEntriesMin && queue.started >= entries.size() / 2) {
+        entries.erase(entries.begin(), entries.begin() + static_cast<ptrdiff_t>(queue.started));
+        queue.started = 0;
+    }
     ++queue.running;
     queue.last_start = now;
     check_limit(lane);

@@ -9,8 +9,8 @@
 #include <array>
 #include <chrono>
 #include <cstdint>
-#include <deque>
 #include <functional>
+#include <vector>
 
 #include "seam/executor.hpp"
 
@@ -41,7 +41,7 @@ class JobQueue {
     void push(Lane lane, std::function<void()>&& job);
     // The lanes whose first job may start now.
     LaneSet ready() const { return queued_ & ~(at_limit_ | postponed_); }
-    bool has_queued() const { return queued_ != 0; }
+    LaneSet queued() const { return queued_; }
     // Whether a job of these lanes waits or runs.
     bool is_busy(LaneSet lanes) const;
     // Chooses among lanes that are ready.
@@ -67,16 +67,21 @@ class JobQueue {
 
   private:
     struct Entry {
+        Entry(std::function<void()>&& run, uint64_t number) : job(std::move(run)), serial(number) {}
+
         std::function<void()> job;
         uint64_t serial;
     };
     struct Queue {
-        std::deque<Entry> entries;
+        std::vector<Entry> entries;
+        size_t started = 0;  // So many entries at the front are used up. Never all are.
         size_t running = 0;
         size_t blocked = 0;  // These are among the running jobs.
         size_t extra = 0;    // The limit has risen by so much.
         Time last_start;
         int score = 0;  // Quick jobs raise it, and slow ones lower it.
+
+        uint64_t first_serial() const { return entries[started].serial; }
     };
 
     Queue& of(Lane lane) { return queues_[static_cast<size_t>(lane)]; }

@@ -93,11 +93,11 @@ struct Error {
 template <class T>
 using Result = tl::expected<T, Error>;
 
-inline tl::unexpected<Error> fail(Errc code, std::string message) {
+[[gnu::cold]] inline tl::unexpected<Error> fail(Errc code, std::string message) {
     return tl::unexpected<Error>(Error{code, std::move(message), std::nullopt, std::nullopt});
 }
 
-inline tl::unexpected<Error> fail(Error error) {
+[[gnu::cold]] inline tl::unexpected<Error> fail(Error error) {
     return tl::unexpected<Error>(std::move(error));
 }
 

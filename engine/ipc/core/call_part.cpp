@@ -16,7 +16,7 @@ void encode_head(const CallPart& part, ProtoWriter& out) {
     out.append(fields.view());
 }
 
-CallPart decode_part(CallPart::Kind kind, ProtoReader in) {
+CallPart decode_part(CallPart::Kind kind, ProtoReader&& in) {
     CallPart part{kind};
     while (const uint64_t field = in.next()) {
         if (field == 1) part.id = in.number();

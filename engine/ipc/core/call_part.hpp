@@ -29,7 +29,7 @@ struct CallPart {
 
 // Writes a packet with the part, up to the data. The data completes it.
 void encode_head(const CallPart& part, ProtoWriter& out);
-CallPart decode_part(CallPart::Kind kind, ProtoReader in);
+CallPart decode_part(CallPart::Kind kind, ProtoReader&& in);
 
 // The only part of a response with this result. It shortens the message of an error.
 CallPart short_response(uint64_t id, const Result<std::string>& result);

@@ -44,7 +44,7 @@ struct Whereabouts {
 using Addresses = std::map<NodeId, Whereabouts>;
 // They are field 4 of a packet, and of a reply's tag. Those that cannot be are left out.
 void encode(const Addresses& addresses, ProtoWriter& out);
-Addresses decode_addresses(ProtoReader in);
+Addresses decode_addresses(ProtoReader&& in);
 
 std::optional<v1::Packet> parse_packet(std::string_view bytes);
 

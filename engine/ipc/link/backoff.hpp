@@ -10,6 +10,11 @@ namespace cinnabar::ipc {
 
 class Backoff {
   public:
+    // Where a failure costs only what a few successes gain, a success lowers it by a quarter. Each
+    // timer of a busy machine causes a failure, and that must not end the attempts.
+    enum class Failure : uint8_t { costly, cheap };
+    explicit Backoff(Failure failure = Failure::costly) : failure_(failure) {}
+
     bool should_try() {
         if (to_skip_ == 0) return true;
         --to_skip_;
@@ -19,12 +24,13 @@ class Backoff {
         if (!has_succeeded)
             to_skip_ = penalty_ = std::min(2 * penalty_ + 4, kPenaltyMax);
         else if (penalty_ > 0)
-            --penalty_;
+            penalty_ -= 1 + (failure_ == Failure::cheap ? penalty_ / 4 : 0);
     }
 
   private:
     static constexpr uint32_t kPenaltyMax = 255;
 
+    Failure failure_;
     uint32_t penalty_ = 0, to_skip_ = 0;
 };
 

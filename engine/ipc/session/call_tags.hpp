@@ -59,7 +59,8 @@ class CallTags final : private HandlerTurns::Host {
         return manager_->remote().is_undecided(tid);
     }
     std::chrono::milliseconds time_left(const Tid& tid) const override {
-        return manager_->remote().time_left(tid);
+        return std::chrono::duration_cast<std::chrono::milliseconds>(
+            manager_->remote().deadline_of(tid) - manager_->executor().now());
     }
     void doom(const Tid& tid) const override { manager_->doom(tid); }
     void send(NodeId to, const Tid& tid, const TurnMessage& message) const override;

@@ -27,11 +27,6 @@ class ForceQueue {
     void add(Lsn record, Lane lane, std::function<void()> job);
 
   private:
-    struct Waiting {
-        Lane lane;
-        std::function<void()> job;
-    };
-
     void schedule();
     void force_for_all();
 
@@ -39,7 +34,9 @@ class ForceQueue {
     NodeLog& log_;
 
     SpinningMutex mutex_;
-    std::vector<Waiting> waiting_;
+    std::vector<Executor::Job> waiting_;
+    // It is empty. An allocation of this size would make glibc merge all its small free blocks.
+    std::vector<Executor::Job> spare_;
     Lsn last_;                   // The highest record that a job has waited for.
     bool is_scheduled_ = false;  // The job that forces is posted or runs.
 };

@@ -51,7 +51,8 @@ Result<Call> Remote::make_call(const Tid& tid, const NodeLife& callee, bool can_
                 key_of(*branch, to_.self(), to_.transport),
                 branch->began_us,
                 branch->has_owner,
-                is_likely_only};
+                is_likely_only,
+                branch->timers.deadline()};
 }
 
 Result<Call> Remote::hold(const Tid& tid) {
@@ -126,10 +127,11 @@ bool Remote::is_undecided(const Tid& tid) {
     return to_.table.is_undecided(tid);
 }
 
-std::chrono::milliseconds Remote::time_left(const Tid& tid) {
+Time Remote::deadline_of(const Tid& tid) {
     std::lock_guard lock(to_.mutex.of(tid));
     const Branch* const branch = to_.table.find_branch(tid);
-    return branch == nullptr ? std::chrono::milliseconds() : to_.timers.time_left(branch->timers);
+    return branch != nullptr && branch->timers.has_deadline() ? branch->timers.deadline()
+                                                              : to_.executor.now();
 }
 
 void Remote::call_returned(const commit::CallTag& call,

@@ -42,8 +42,8 @@ class Remote {
     // Returns a node with a log for which a transaction waits, and with which there is no session.
     std::optional<NodeId> absent_awaited_node();
     bool is_undecided(const Tid& tid);
-    // Returns the time until the transaction's deadline, or 0 if it has ended here.
-    std::chrono::milliseconds time_left(const Tid& tid);
+    // Returns the present time if the transaction has ended here, or has passed its deadline.
+    Time deadline_of(const Tid& tid);
     // `reply` is empty if the call failed and it is unknown how far it got.
     void call_returned(const commit::CallTag& call, const std::optional<commit::ReplyTag>& reply,
                        Services called = Services::in_this_thread);

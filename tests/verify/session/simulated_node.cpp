@@ -155,7 +155,7 @@ void SimulatedNode::tell_messages(const NodeLife& from, std::string_view packet)
 }
 
 // The payload names the job. The callee sends it back.
-bool SimulatedNode::call(const Tid& tid, const Job& job, std::function<void()> then) {
+bool SimulatedNode::call(const Tid& tid, const cluster::Job& job, std::function<void()> then) {
     World& world = cluster_.world();
     const auto channel = peers_->channel_at(text_of(job.node));
     if (!channel || !member_.manager().waits().enter()) return false;

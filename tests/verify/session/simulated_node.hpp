@@ -38,7 +38,7 @@ class SimulatedNode final : private ipc::Peers::Host, private Executor {
     void vanish();
 
     // As Network.
-    bool call(const Tid& tid, const Job& job, std::function<void()> then);
+    bool call(const Tid& tid, const cluster::Job& job, std::function<void()> then);
     void reply(const commit::CallTag& call, const commit::ReplyTag& tag);
     void on_notice(const std::string& text);
     void check();
