@@ -41,7 +41,7 @@ class JobQueue {
     void push(Lane lane, std::function<void()>&& job);
     // The lanes whose first job may start now.
     LaneSet ready() const { return queued_ & ~(at_limit_ | postponed_); }
-    LaneSet queued() const { return queued_; }
+    bool has_held_back() const { return queued_ != ready(); }
     // Whether a job of these lanes waits or runs.
     bool is_busy(LaneSet lanes) const;
     // Chooses among lanes that are ready.
@@ -62,7 +62,7 @@ class JobQueue {
     void finish(Lane lane, bool has_blocked, std::chrono::nanoseconds took);
     // Whether the lane's next job will probably take longer than handing the round over.
     bool is_slow(Lane lane) const { return lane == Lane::task || of(lane).score < 0; }
-    // Call it about every millisecond while jobs are queued.
+    // Call it about every millisecond while jobs are held back.
     void tick(Time now);
 
   private:

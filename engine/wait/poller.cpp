@@ -1,10 +1,10 @@
 #include "wait/poller.hpp"
 
 #include <poll.h>
-#include <sys/epoll.h>
 #include <sys/eventfd.h>
 
-#include <array>
+#include <algorithm>
+#include <span>
 #include <utility>
 
 #include "base/check.hpp"
@@ -24,11 +24,14 @@ bool control(const os::Descriptor& set, int operation, int descriptor, uint32_t 
 
 }  // namespace
 
-// Each write to the threads' eventfd is an edge, so it never has to be read.
+// Each write to an eventfd for threads is an edge, so it never has to be read.
 Result<std::unique_ptr<Poller>> Poller::open() {
     auto poller = std::make_unique<Poller>();
     poller->inputs_ = os::Descriptor::adopt(::epoll_create1(EPOLL_CLOEXEC));
-    if (!poller->inputs_.valid() || !poller->open_set(poller->for_threads_, 0, EPOLLET) ||
+    poller->interruptions_ = os::Descriptor::adopt(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
+    if (!poller->inputs_.valid() || !poller->interruptions_.valid() ||
+        !control(poller->inputs_, EPOLL_CTL_ADD, poller->interruptions_.get(), EPOLLIN | EPOLLET) ||
+        !poller->open_set(poller->for_threads_, 0, EPOLLET) ||
         !poller->open_set(poller->for_loop_, EPOLLIN, 0))
         return fail(os::system_error(errno, "start the direct link"));
     return poller;
@@ -61,13 +64,27 @@ void Poller::remove(int descriptor) {
     sources_.erase(descriptor);
 }
 
-Poller::Input Poller::read() {
-    std::array<epoll_event, 16> events = {};
-    const int count = ::epoll_wait(inputs_.get(), events.data(), events.size(), 0);
+Poller::Events Poller::wait(std::chrono::milliseconds time) const {
+    Events events;
+    const int count = ::epoll_wait(inputs_.get(), events.list.data(), events.list.size(),
+                                   static_cast<int>(time.count()));
+    events.count = static_cast<size_t>(std::max(count, 0));
+    return events;
+}
+
+void Poller::interrupt() const {
+    check_call(::eventfd_write(interruptions_.get(), 1) == 0);
+}
+
+Poller::Input Poller::read(const Events& events) {
     Input input;
-    for (; input.sources < count; ++input.sources) {
-        const epoll_event& event = events.at(static_cast<size_t>(input.sources));
+    for (const epoll_event& event : std::span(events.list).first(events.count)) {
         const int descriptor = event.data.fd;
+        if (descriptor == interruptions_.get()) {
+            input.has_interruption = true;
+            continue;
+        }
+        ++input.sources;
         input.last.reset();
         std::unique_lock lock(mutex_);
         const auto found = sources_.find(descriptor);

@@ -1,13 +1,16 @@
 // The descriptors of a node's connections, and the places where threads wait for them.
 //
-// One epoll set holds the connections, and no thread sleeps on it. Two further sets each contain
-// that set and an eventfd. Idle threads sleep on the first, which reports input only on *standby*,
-// that is, while no leader reads. So a leader can step aside without waking a successor. The
-// program's event loop waits for the second.
+// One epoll set holds the connections, and at most one thread waits on it. Two further sets each
+// contain that set and an eventfd. Idle threads sleep on the first, which reports input only on
+// *standby*, that is, while no other thread reads. So a leader can step aside without waking a
+// successor. The program's event loop waits for the second.
 //
 // Any thread may call any method. The mutex is the last in any order of locks.
 #pragma once
 
+#include <sys/epoll.h>
+
+#include <array>
 #include <chrono>
 #include <cstdint>
 #include <memory>
@@ -47,12 +50,21 @@ class Poller {
     void set_interest(int descriptor, bool reads, bool writes) const;
     void remove(int descriptor);
 
+    struct Events {
+        std::array<epoll_event, 16> list = {};
+        size_t count = 0;
+    };
     struct Input {
         int sources = 0;
         std::shared_ptr<Source> last;
+        bool has_interruption = false;
     };
-    // Calls the sources that are ready, and waits for no others.
-    Input read();
+    // No other thread gets these events, so the caller must pass them to read().
+    Events wait(std::chrono::milliseconds time) const;
+    // It is an event for one call of wait().
+    void interrupt() const;
+    // Calls the sources that are ready.
+    Input read(const Events& events);
     bool has_input() const;
 
     // --- Idle threads ---
@@ -78,7 +90,7 @@ class Poller {
 
     bool open_set(WaitingSet& waiting, uint32_t input_events, uint32_t event_flags) const;
 
-    os::Descriptor inputs_{-1};
+    os::Descriptor inputs_{-1}, interruptions_{-1};
     WaitingSet for_threads_, for_loop_;
     std::mutex mutex_;
     std::unordered_map<int, std::shared_ptr<Source>> sources_;

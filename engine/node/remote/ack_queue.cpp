@@ -18,10 +18,20 @@ bool may_leave(Lsn after, Lsn durable) {
 void AckQueue::add(NodeId to, const commit::Message& message, Lsn after) {
     CNB_CHECK(std::holds_alternative<commit::Acknowledged>(message), {"type", message.index()});
     std::lock_guard lock(mutex_);
+    if (pending_.empty()) due_ = executor_.now() + kDelay;
     pending_.push_back({after, to, std::get<commit::Acknowledged>(message)});
     first_after_ = std::min(first_after_.load(), after);
     if (std::exchange(is_flush_scheduled_, true)) return;
-    executor_.run_at(executor_.now() + kDelay, [this] { flush(); });
+    executor_.run_at(due_, [this] { on_timer(); });
+}
+
+// On a busy disk, a force for the newest acknowledgements would only delay the next votes.
+void AckQueue::on_timer() {
+    std::unique_lock lock(mutex_);
+    if (!pending_.empty() && executor_.now() < due_)
+        return executor_.run_at(due_, [this] { on_timer(); });
+    lock.unlock();
+    flush();
 }
 
 void AckQueue::send_durable() {
@@ -37,6 +47,7 @@ void AckQueue::send_durable() {
         left = std::min(left, ack.after);
         return false;
     });
+    if (first.value != 0 && left != kNone) due_ = executor_.now() + kDelay;
     first_after_ = left;
     lock.unlock();
     for (const Pending& ack : ready_) transport_.send(ack.to, ack.message, 0);

@@ -47,6 +47,8 @@ class AckQueue {
         commit::Acknowledged message;
     };
 
+    void on_timer();
+
     Executor& executor_;
     Transport& transport_;
     NodeLog& log_;
@@ -56,6 +58,7 @@ class AckQueue {
     SpinningMutex mutex_;
     std::vector<Pending> pending_;
     std::atomic<Lsn> first_after_ = kNone;  // The lowest in `pending_`. It spares others the mutex.
+    Executor::Clock::time_point due_;       // A force that releases some of them puts it off.
     bool is_flush_scheduled_ = false;
 };
 
