@@ -44,7 +44,7 @@ target_link_libraries(cinnabar_bench_memory PUBLIC cinnabar_bench_harness
 
 if(TARGET cinnabar_rpc)    # The program chooses between cinnabar::rpc and cinnabar::ipc.
     add_library(cinnabar_bench_transfers OBJECT
-                transfer/floor.cpp transfer/nodes.cpp transfer/rows.cpp)
+                nodes/rig.cpp transfer/floor.cpp transfer/nodes.cpp transfer/rows.cpp)
     target_include_directories(cinnabar_bench_transfers PRIVATE
         ${cinnabar_SOURCE_DIR}/engine/ipc/include)
     target_include_directories(cinnabar_bench_transfers SYSTEM PRIVATE ${CINNABAR_ASIO_DIR})

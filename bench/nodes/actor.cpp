@@ -36,36 +36,27 @@ class Actor::Reads final : public cinnabar::Service {
     void end(const Tid&, Ending) override {}
 };
 
-Actor::Actor(const std::string& folder, NodeId id, std::vector<std::string> peers,
-             const std::optional<EtcdOptions>& etcd, Link link)
-    : folder_(folder),
-      link_(std::move(link)),
-      peers_(std::move(peers)),
+Actor::Actor(Member member)
+    : member_(std::move(member)),
       records_(std::make_unique<Records>()),
       reads_(std::make_unique<Reads>()) {
-    const GrpcOptions calls{
-        .peers = peers_,
-        .certificates = link_.pem.empty() ? std::optional<Certificates>()
-                                          : Certificates{link_.pem, link_.pem, link_.pem},
-        .plain_text = link_.pem.empty(),
-        .early_vote = EarlyVote::off,
-        .early_votes = {{"/cinnabar.stage.Stage/WriteAndVote", EarlyVote::always},
-                        {"/cinnabar.stage.Stage/ReadAndVote", EarlyVote::always},
-                        {"write_and_vote", EarlyVote::always}},
-        .peers_only = true,
-        .etcd = etcd};
-    if (id.value == 0) {
+    GrpcOptions calls = member_.rpc_options();
+    calls.early_vote = EarlyVote::off;
+    calls.early_votes = {{"/cinnabar.stage.Stage/WriteAndVote", EarlyVote::always},
+                         {"/cinnabar.stage.Stage/ReadAndVote", EarlyVote::always},
+                         {"write_and_vote", EarlyVote::always}};
+    calls.peers_only = true;
+    if (member_.id.value == 0) {
         node_ = value_of(GrpcNode::open_without_log({}, calls));
     } else {
-        const std::string pool = folder + "/" + text_of(id) + ".pool";
-        if (!std::filesystem::exists(pool))
-            value_of(Log::create(pool, {kActorPoolBytes, 256 << 10}));
-        NodeOptions options{.id = id, .services = {records_.get(), reads_.get()}};
-        if (is_memory(file_system_of(folder))) options.log.emulate = Emulate::cache_line;
-        node_ = value_of(GrpcNode::open(pool, options, calls));
+        NodeOptions options{.id = member_.id, .services = {records_.get(), reads_.get()}};
+        if (is_memory(file_system_of(member_.folder))) options.log.emulate = Emulate::cache_line;
+        node_ =
+            value_of(GrpcNode::open(member_.pool({kSmallPoolBytes, 256 << 10}), options, calls));
     }
-    for (const std::string& peer : peers_)
-        if (!link_.is_direct()) stubs_.push_back(stage::Stage::NewStub(node_->channel(peer)));
+    for (const std::string& peer : member_.peers)
+        if (!member_.link.is_direct())
+            stubs_.push_back(stage::Stage::NewStub(node_->channel(peer)));
 }
 Actor::~Actor() = default;
 
@@ -80,25 +71,20 @@ void Actor::add_handlers() {
 }
 
 std::string Actor::serve() {
-    if (link_.is_direct()) {
+    const Link& link = member_.link;
+    if (link.is_direct()) {
         add_handlers();
-        const std::string host = link_.name + "://127.0.0.1:";
-        return host + std::to_string(value_of(node_->rpc().serve(host + "0")));
+        return link.address(value_of(node_->rpc().serve(link.address())));
     }
     grpc::ServerBuilder builder;
     builder.RegisterService(this);
-    return "127.0.0.1:" + std::to_string(value_of(node_->serve(builder, "127.0.0.1:0")));
-}
-
-void Actor::wait_for_peers() const {
-    for (const std::string& peer : peers_)
-        value_of(node_->wait_for(peer, std::chrono::seconds(20)));
+    return link.address(value_of(node_->serve(builder, link.address())));
 }
 
 grpc::Status Actor::call(size_t peer, Method method, uint32_t below) {
-    if (link_.is_direct()) {
+    if (member_.link.is_direct()) {
         const auto reply = node_->rpc().call(
-            peers_.at(peer), method == &Stub::Empty ? "empty" : "write_and_vote", {});
+            member_.peers.at(peer), method == &Stub::Empty ? "empty" : "write_and_vote", {});
         return reply ? grpc::Status::OK : status_of(reply.error());
     }
     grpc::ClientContext context;
@@ -126,8 +112,9 @@ grpc::Status Actor::read(const Context& context) {
 }
 
 grpc::Status Actor::Hold(Context* context, const stage::Depth*, stage::Depth*) {
-    const auto held = node_->current(*context).and_then(
-        [&](const Tid& tid) { return Breadcrumbs(node(), tid).temporary_file(folder_ + "/held"); });
+    const auto held = node_->current(*context).and_then([&](const Tid& tid) {
+        return Breadcrumbs(node(), tid).temporary_file(member_.folder + "/held");
+    });
     return held ? grpc::Status::OK : status_of(held.error());
 }
 
@@ -147,8 +134,8 @@ stage::Counted Actor::count() {
 stage::Counted Actor::count_at(size_t peer) {
     grpc::ClientContext context;
     stage::Counted counted;
-    if (link_.is_direct())
-        counted.ParseFromString(value_of(node_->rpc().call(peers_.at(peer), "count", {})));
+    if (member_.link.is_direct())
+        counted.ParseFromString(value_of(node_->rpc().call(member_.peers.at(peer), "count", {})));
     else
         value_of(stubs_.at(peer)->Count(&context, {}, &counted));
     return counted;
@@ -159,7 +146,19 @@ grpc::Status Actor::Count(Context*, const stage::Depth*, stage::Counted* counted
     return grpc::Status::OK;
 }
 
-// The words are ETCD_ENDPOINT ETCD_PREFIX LINK PEM ROLE FOLDER NODE PEER..., and some may be empty.
+std::vector<std::string> words_for_actor(const char* role, const Member& member) {
+    std::vector<std::string> words = {std::string(kActorVerb),
+                                      member.etcd ? member.etcd->endpoints.front() : "",
+                                      member.etcd ? member.etcd->prefix : "",
+                                      member.link.name,
+                                      member.link.has_tls ? "tls" : "",
+                                      role,
+                                      member.folder,
+                                      std::to_string(member.id.value)};
+    words.insert(words.end(), member.peers.begin(), member.peers.end());
+    return words;
+}
+
 // The actor plays its role, sends a text, and then waits to be killed.
 int actor_main(std::vector<std::string> words) {
     return run_as_child([&] {
@@ -169,8 +168,11 @@ int actor_main(std::vector<std::string> words) {
         const std::vector<std::string> peers(words.begin() + 7, words.end());
         std::optional<EtcdOptions> etcd;
         if (!words[0].empty()) etcd = EtcdOptions{.endpoints = {words[0]}, .prefix = words[1]};
-        Actor actor(words[5], parse_node(words[6]).value_or(NodeId{}), peers, etcd,
-                    {words[2], words[3]});
+        Actor actor({words[5],
+                     parse_node(words[6]).value_or(NodeId{}),
+                     peers,
+                     etcd,
+                     {words[2], !words[3].empty()}});
         if (role != "restart") actor.wait_for_peers();
         std::optional<Transaction> transaction;
         if (role == "commit" || role == "hold" || role == "prepare") {

@@ -10,34 +10,27 @@
 
 #include "cinnabar/grpc.hpp"
 #include "harness/errors.hpp"
+#include "nodes/rig.hpp"
 #include "nodes/stage.grpc.pb.h"
 
 namespace cinnabar::bench {
-
-inline constexpr uint64_t kActorPoolBytes = uint64_t{16} << 20;
 
 void value_of(const grpc::Status& status);
 
 using Stub = stage::Stage::Stub;
 using Method = grpc::Status (Stub::*)(grpc::ClientContext*, const stage::Depth&, stage::Depth*);
 
-// How actors reach each other.
-struct Link {
-    std::string name = "grpc";  // With "tcp" or "ucx" it offers only Empty, WriteAndVote and Count.
-    std::string pem = {};       // A file with one key and certificate for all. Empty: plain text.
+// The words with which a child calls actor_main().
+std::vector<std::string> words_for_actor(const char* role, const Member& member);
 
-    bool is_direct() const { return name != "grpc"; }
-};
-
+// On a direct link it offers only Empty, WriteAndVote and Count.
 class Actor final : public stage::Stage::Service {
   public:
-    // Its pool is in the folder, and is made if need be. Node 0: it has none.
-    Actor(const std::string& folder, NodeId id, std::vector<std::string> peers,
-          const std::optional<EtcdOptions>& etcd = {}, Link link = {});
+    explicit Actor(Member member);
     ~Actor() override;
 
     std::string serve();  // says where
-    void wait_for_peers() const;
+    void wait_for_peers() const { member_.wait_for_peers(node_->rpc()); }
     Node& node() { return node_->node(); }
     Stub& peer(size_t number) { return *stubs_.at(number); }
     grpc::Status call(size_t peer, Method method, uint32_t below = 0);
@@ -73,9 +66,7 @@ class Actor final : public stage::Stage::Service {
 
     void add_handlers();
 
-    const std::string folder_;
-    const Link link_;
-    const std::vector<std::string> peers_;
+    const Member member_;
     const std::unique_ptr<Records> records_;
     const std::unique_ptr<Reads> reads_;
     std::unique_ptr<GrpcNode> node_;

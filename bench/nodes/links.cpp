@@ -3,9 +3,8 @@
 // concurrent clients overlap.
 #include <algorithm>
 
-#include "nodes/certificate.hpp"
 #include "nodes/nodes_bench.hpp"
-#include "nodes/rig.hpp"
+#include "nodes/workloads.hpp"
 #include "transfer/rows.hpp"
 
 namespace cinnabar::bench {
@@ -23,11 +22,9 @@ constexpr std::array kOperations = {Operation{false}, Operation{}, Operation{tru
 void add_link_rows(Run& run, const Options& options, const Scratch& scratch,
                    const std::vector<std::string>& names, bool has_tls, Json& json) {
     constexpr uint32_t kDirectFactor = 6;  // It makes the slices about equally long.
-    const std::string pem = has_tls ? scratch / "nodes.pem" : "";
-    if (has_tls) value_of(write_certificate(pem, RigSetup().servers + 1));
-    std::map<std::string, Rig> rigs;
+    std::map<std::string, Workloads> rigs;
     for (const std::string& name : names)
-        rigs.try_emplace(name, scratch / name, RigSetup{.link = {name, pem}});
+        rigs.try_emplace(name, scratch / name, RigSetup{.link = {name, has_tls}});
     run.environment().note_medium(scratch, rigs.at("grpc").medium());
     json["medium"] = rigs.at("grpc").medium().sentence();
     for (const Operation& one : kOperations) {
@@ -71,7 +68,7 @@ Json transfer_rows(Run& run, const Options& options, const std::vector<std::stri
         // Where room is short, smaller pools only cause more checkpoints.
         if (options.quick || !choose_place(folders, transfer_bench::kPoolsOfRow,
                                            {shape.pool_bytes, shape.pool_bytes, true}))
-            shape.pool_bytes = kActorPoolBytes;
+            shape.pool_bytes = kSmallPoolBytes;
         const Scratch scratch(folders, transfer_bench::kPoolsOfRow, shape.pool_bytes);
         if (shape.is_on_disk) run.environment().disk = scratch.place();
         rows.push_back(transfer_bench::measure(run, shape, scratch,
@@ -88,7 +85,7 @@ Report measure_links(Run& run, const Options& options, const std::vector<std::st
         if (std::ranges::count(names, name) == 0) names.push_back(name);
     const MediumPlace place =
         Scratch(usual_directories(options.directory),
-                static_cast<unsigned>(names.size()) * (RigSetup().servers + 1), kActorPoolBytes)
+                static_cast<unsigned>(names.size()) * (RigSetup().servers + 1), kSmallPoolBytes)
             .place();
     run.expect_comparisons(2 * kOperations.size() + transfer_bench::kShapes.size());
     // The transfers fork, so they come before any use of gRPC.

@@ -4,8 +4,8 @@
 #include <thread>
 
 #include "nodes/nodes_bench.hpp"
-#include "nodes/rig.hpp"
 #include "nodes/scratch_keys.hpp"
+#include "nodes/workloads.hpp"
 
 namespace cinnabar::bench {
 
@@ -67,7 +67,7 @@ class LoadRun {
     void add_cases(const Load& load) {
         const uint32_t operations =
             quick_ ? std::max(50 / load.clients, 5U) : std::max(200 / load.clients, 25U);
-        const auto add = [&](const std::string& name, Rig& rig, const Workload& workload) {
+        const auto add = [&](const std::string& name, Workloads& rig, const Workload& workload) {
             cases_.push_back(
                 {load / name, [=, &rig] { return rig.run(workload, load.clients, operations); }});
         };
@@ -174,8 +174,8 @@ class LoadRun {
 
     const bool quick_;
     const std::unique_ptr<ScratchKeys> keys_;  // It outlives the nodes that use it.
-    Rig rig_;
-    std::optional<Rig> etcd_rig_;
+    Workloads rig_;
+    std::optional<Workloads> etcd_rig_;
     uint32_t last_id_ = RigSetup().servers + 1;
     std::vector<Load> loads_;
     std::vector<Case> cases_;
@@ -208,7 +208,7 @@ std::string etcd_tables(const Json& json) {
 Report measure_load(Run& run, const Options& options, const std::vector<uint32_t>& clients,
                     const std::string& etcd) {
     const Scratch scratch(usual_directories(options.directory),
-                          (etcd.empty() ? 1 : 2) * (RigSetup().servers + 2), kActorPoolBytes);
+                          (etcd.empty() ? 1 : 2) * (RigSetup().servers + 2), kSmallPoolBytes);
     LoadRun load(scratch, options.quick, {clients.begin(), clients.end()}, etcd);
     run.environment().note_medium(scratch, load.medium());
     run.expect_comparisons(etcd.empty() ? 1 : 3);

@@ -1,23 +1,27 @@
-// Servers in processes of their own, and a coordinator in this one that runs workloads on them.
+// The nodes of a benchmark: servers in processes of their own, and an owner in this one. The
+// benchmark supplies what runs on them. Failures are thrown as an Error.
 #pragma once
 
-#include <deque>
+#include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "cinnabar/rpc.hpp"
 #include "harness/child.hpp"
-#include "harness/run.hpp"
-#include "nodes/actor.hpp"
 
 namespace cinnabar::bench {
 
-struct Workload {
-    Method method = &Stub::Empty;  // The calls of Empty belong to no transaction.
-    uint32_t servers = 1;
-    bool writes_at_coordinator = false;
-    // All transactions make their calls before the timed interval, which has only the commits.
-    bool times_only_commits = false;
+inline constexpr uint64_t kSmallPoolBytes = uint64_t{16} << 20;
+
+struct Link {
+    std::string name = "grpc";  // Or "tcp" or "ucx".
+    bool has_tls = false;
+
+    bool is_direct() const { return name != "grpc"; }
+    // Port 0 lets the system choose.
+    std::string address(int port = 0) const;
 };
 
 struct RigSetup {
@@ -27,40 +31,35 @@ struct RigSetup {
     Link link = {};
 };
 
-class Rig {
-  public:
-    // Creates the folder for its pools. The servers have the ids from 1, and the owner the next
-    // one.
-    Rig(std::string folder, RigSetup setup);
+// What one node needs to know of its rig.
+struct Member {
+    std::string folder;
+    NodeId id = {};  // Node 0 has no pool.
+    std::vector<std::string> peers = {};
+    std::optional<EtcdOptions> etcd = {};
+    Link link = {};
 
-    const std::string& folder() const { return folder_; }
-    const std::string& first_address() const { return addresses_.front(); }
-    Actor& owner() { return *owner_; }
-    const MediumInfo& medium() { return owner_->node().log()->medium(); }
-
-    // Each client is a thread that runs so many operations: transactions, or their calls alone.
-    // Returns their rate, commit_p50_us, and the cpu_us, messages and forces of each at all nodes.
-    Sample run(const Workload& workload, uint32_t clients, uint32_t operations);
-    // Waits until the owner, so many servers and `other` have no transaction, and adds their
-    // counts.
-    stage::Counted settle(uint32_t servers, Actor* other = nullptr);
-    // Starts a node in a role of actor_main() that calls the first two servers. `crash_at` is a
-    // place of base/crash_place.hpp.
-    Child start_client(const char* role, uint32_t id, const std::string& crash_at = {}) const;
-
-  private:
-    // Returns the transaction, which is ready to commit, or nothing if the workload has none.
-    std::optional<Transaction> call_servers(const Workload& workload);
-    std::vector<std::string> words_of(const char* role, uint32_t id) const;
-
-    const std::string folder_;
-    const RigSetup setup_;
-    std::deque<Child> servers_;
-    std::vector<std::string> addresses_;
-    std::optional<Actor> owner_;
+    // Returns the path of its pool, and creates that unless it exists.
+    std::string pool(const CreateOptions& options) const;
+    RpcOptions rpc_options() const;
+    void wait_for_peers(RpcNode& node) const;
 };
 
-// It throws after a signal, or after 30 s.
-void wait_until(const std::function<bool()>& is_so);
+class Rig {
+  public:
+    // The child must send the address at which it serves.
+    using StartServer = std::function<std::unique_ptr<Child>(const Member&)>;
+
+    // Creates the folder for the pools and the certificate. The servers have the ids from 1, and
+    // the owner has the next one. It starts no thread, so the caller can still fork.
+    Rig(const std::string& folder, const RigSetup& setup, const StartServer& start);
+
+    // Its peers are the servers. The caller opens this node.
+    const Member& owner() const { return owner_; }
+
+  private:
+    Member owner_;
+    std::vector<std::unique_ptr<Child>> servers_;
+};
 
 }  // namespace cinnabar::bench

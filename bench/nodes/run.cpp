@@ -2,7 +2,7 @@
 #include <algorithm>
 
 #include "nodes/nodes_bench.hpp"
-#include "nodes/rig.hpp"
+#include "nodes/workloads.hpp"
 
 namespace cinnabar::bench {
 
@@ -38,7 +38,7 @@ class NodesRun {
           rounds_(options.round_count()),
           slice_(options.quick ? 50 : 200),
           rig_(scratch / "nodes", {kServers, kDepthMax}),
-          far_owner_(rig_.folder(), NodeId{kServers + 3}, {rig_.first_address()}) {
+          far_owner_({rig_.folder(), NodeId{kServers + 3}, {rig_.first_address()}}) {
         run.environment().note_medium(scratch, rig_.medium());
         far_owner_.wait_for_peers();
         transact({.depth = kDepthMax, .is_relayed = true});  // It meets the other servers.
@@ -86,8 +86,8 @@ class NodesRun {
     // Both ends are in this process. The differences are small, so there are many rounds.
     Json measure_tag() const {
         constexpr size_t kTagBytes = 76;  // This is so between nodes without a log.
-        Actor server(rig_.folder(), {}, {});
-        Actor client(rig_.folder(), {}, {server.serve()});
+        Actor server(Member{rig_.folder()});
+        Actor client({rig_.folder(), {}, {server.serve()}});
         client.wait_for_peers();
         const auto cpu_us = [&](bool is_tagged, bool has_metadata) {
             const Transaction transaction = client.node().begin();
@@ -185,7 +185,7 @@ class NodesRun {
 
     Run& run_;
     const uint32_t rounds_, slice_;
-    Rig rig_;
+    Workloads rig_;
     Actor far_owner_;
     grpc::CompletionQueue queue_;
 };
@@ -193,7 +193,7 @@ class NodesRun {
 }  // namespace
 
 Report measure_nodes(Run& run, const Options& options) {
-    const Scratch scratch(usual_directories(options.directory), kServers + 3, kActorPoolBytes);
+    const Scratch scratch(usual_directories(options.directory), kServers + 3, kSmallPoolBytes);
     NodesRun nodes(run, options, scratch);
     const std::vector<CallTree> trees = call_trees(options.quick);
     run.expect_comparisons(trees.size() + kSteps.size() + 2);

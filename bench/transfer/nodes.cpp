@@ -8,15 +8,14 @@
 #include "cinnabar/asio.hpp"
 #include "cinnabar/logged_state.hpp"
 #include "cinnabar/rpc.hpp"
-#include "nodes/certificate.hpp"
-#include "transfer/contender.hpp"
+#include "nodes/rig.hpp"
+#include "transfer/rows.hpp"
 
 namespace cinnabar::transfer_bench {
 
 namespace {
 
 constexpr size_t kKeyBytes = 8;
-constexpr std::array kSchemes = {"ucx://", "tcp://", ""};  // By Link.
 
 class Values final : public LoggedState {
   public:
@@ -47,34 +46,19 @@ class Values final : public LoggedState {
 
 class Nodes final : public Contender {
   public:
-    Nodes(const Shape& shape, std::filesystem::path folder, Counter counter)
-        : shape_(shape), folder_(std::move(folder)), counter_(counter) {
-        if (shape.has_tls) value_or_exit(bench::write_certificate(folder_ / "pem", 2));
-        const std::string host =
-            std::string(kSchemes.at(static_cast<size_t>(shape.link))) + "127.0.0.1:";
-        server_.emplace([&](const bench::Channel& parent) {
-            loop_.notify_fork(asio::io_context::fork_child);
-            open(1, {});
-            value_or_exit(rpc_->handle("put", [this](const RpcRequest& request) {
-                return values_.put(request.tid, request.payload).map([] { return std::string(); });
-            }));
-            value_or_exit(rpc_->handle_async(
-                "put in the loop",
-                with_asio::in_loop(loop_, [this](const RpcResponder& call) { return put(call); })));
-            value_or_exit(rpc_->handle("counts", [this](const RpcRequest&) {
-                const Counts counts = counter_();
-                return std::string(reinterpret_cast<const char*>(&counts), sizeof counts);
-            }));
-            parent.send_text(host + std::to_string(value_or_exit(rpc_->serve(host + "0"))));
-            const auto for_ever = asio::make_work_guard(loop_);
-            run_loop();
-        });
-        address_ = server_->receive_text();
-    }
+    Nodes(const Shape& shape, const std::filesystem::path& folder, Counter counter)
+        : shape_(shape),
+          counter_(counter),
+          rig_(folder, {.servers = 1, .link = {name_of(shape.link), shape.has_tls}},
+               [this](const bench::Member& server) {
+                   return std::make_unique<bench::Child>(
+                       [&](const bench::Channel& parent) { serve(server, parent); });
+               }) {}
+    ~Nodes() override { rpc_.reset(); }  // It closes while the server still runs.
 
     void connect() override {
-        open(2, {address_});
-        value_or_exit(rpc_->wait_for(address_, std::chrono::seconds(10)));
+        open(rig_.owner());
+        rig_.owner().wait_for_peers(*rpc_);
     }
 
     // NOLINTBEGIN(clang-analyzer-core.CallAndMessage): it does not construct a coroutine's promise.
@@ -151,26 +135,39 @@ class Nodes final : public Contender {
     }
     // NOLINTEND(clang-analyzer-core.CallAndMessage)
 
-    void open(uint64_t id, std::vector<std::string> peers) {
-        const std::filesystem::path pool = folder_ / std::to_string(id);
-        const std::string pem = folder_ / "pem";
-        RpcOptions calls{.peers = std::move(peers), .plain_text = !shape_.has_tls};
-        if (!calls.plain_text) calls.certificates = {pem, pem, pem};
-        NodeOptions options{.id = {id}, .services = {&values_}};
+    void open(const bench::Member& member) {
+        NodeOptions options{.id = member.id, .services = {&values_}};
         options.log = log_options(shape_);
-        value_or_exit(Log::create(pool, {shape_.pool_bytes}));
-        rpc_ = value_or_exit(RpcNode::open(pool, options, calls));
+        rpc_ = value_or_exit(
+            RpcNode::open(member.pool({shape_.pool_bytes}), options, member.rpc_options()));
+    }
+
+    void serve(const bench::Member& member, const bench::Channel& parent) {
+        loop_.notify_fork(asio::io_context::fork_child);
+        open(member);
+        value_or_exit(rpc_->handle("put", [this](const RpcRequest& request) {
+            return values_.put(request.tid, request.payload).map([] { return std::string(); });
+        }));
+        value_or_exit(rpc_->handle_async(
+            "put in the loop",
+            with_asio::in_loop(loop_, [this](const RpcResponder& call) { return put(call); })));
+        value_or_exit(rpc_->handle("counts", [this](const RpcRequest&) {
+            const Counts counts = counter_();
+            return std::string(reinterpret_cast<const char*>(&counts), sizeof counts);
+        }));
+        parent.send_text(member.link.address(value_or_exit(rpc_->serve(member.link.address()))));
+        const auto for_ever = asio::make_work_guard(loop_);
+        run_loop();
     }
 
     const Shape shape_;
-    const std::filesystem::path folder_;
     const Counter counter_;
-    std::optional<bench::Child> server_;
-    std::string address_;
     Values values_;
     asio::io_context loop_{1};
     std::unique_ptr<RpcNode> rpc_;
     uint32_t first_key_ = 0;
+    const bench::Rig rig_;  // Its forked server uses the members above.
+    const std::string address_ = rig_.owner().peers.front();
 };
 
 }  // namespace
