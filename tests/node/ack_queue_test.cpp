@@ -40,6 +40,20 @@ TEST_P(AckQueueTest, ForcesTheLogItselfAfterADelay) {
     }
 }
 
+TEST_P(AckQueueTest, DoesNotForceWhileOtherForcesKeepComing) {
+    Parts& parts = reopen();
+    Lsn last = log_and_acknowledge(parts, {kPeer, 1});
+    for (uint64_t sequence = 2; sequence <= 6; ++sequence) {
+        must(parts.log.force(last));
+        last = log_and_acknowledge(parts, {kPeer, sequence});
+        parts.acks.send_durable();
+        parts.executor.advance(AckQueue::kDelay / 2);
+        EXPECT_EQ(parts.transport.sent.size(), sequence - 1);
+    }
+    parts.executor.advance(AckQueue::kDelay / 2);
+    EXPECT_EQ(parts.transport.sent.size(), 6U);
+}
+
 TEST_P(AckQueueTest, SendsNothingIfTheForceFails) {
     Parts& parts = reopen();
     must(parts.log.pool().log().close());

@@ -14,7 +14,7 @@ TEST_P(ShortPath, PromotionAfterAnyEventChangesNoRecordPacketOrCallback) {
     const uint64_t plans = node_test::number_from("CINNABAR_TEST_FULL", 0) != 0 ? 3000 : 150;
     std::printf("CINNABAR_SEED=%lu\n", seed);
     Trio trio({make_pool(1), make_pool(2), make_pool(3)});
-    uint64_t stayed_short = 0;
+    uint64_t stayed_short = 0, with_requests = 0, with_parallel_calls = 0;
     for (uint64_t plan = seed * plans; plan < (seed + 1) * plans; ++plan) {
         const Trace of_machine = trio.run(plan, 0);
         for (int event = 1; event <= trio.events; ++event) {
@@ -23,9 +23,13 @@ TEST_P(ShortPath, PromotionAfterAnyEventChangesNoRecordPacketOrCallback) {
             ASSERT_EQ(Trace(own, trace.end()), Trace(expected, of_machine.end()))
                 << "plan " << plan << ", promoted at " << event << ", from " << own - trace.begin();
         }
-        stayed_short += !trio.has_met_machine;
+        if (trio.has_met_machine) continue;
+        ++stayed_short;
+        with_requests += trio.has_requested_vote;
+        with_parallel_calls += trio.has_parallel_calls;
     }
-    std::printf("%lu of %lu plans stayed on the short path\n", stayed_short, plans);
+    EXPECT_GT(with_requests, plans / 10);
+    EXPECT_GT(with_parallel_calls, plans / 50);
     EXPECT_GT(stayed_short, plans / 3);
 }
 

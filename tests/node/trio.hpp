@@ -27,7 +27,7 @@ class Trio {
         random_.seed(seed);
         events = 0;
         promoted_at_ = promoted_at;
-        has_met_machine = false;
+        has_met_machine = has_requested_vote = has_parallel_calls = false;
         Manager& owner = *sites_[0].manager;
         Branch& branch = owner.begin(kDeadline);
         tid_ = branch.tid;
@@ -55,13 +55,14 @@ class Trio {
     }
 
     int events = 0;
-    bool has_met_machine = false;
+    bool has_met_machine = false, has_requested_vote = false, has_parallel_calls = false;
 
   private:
     struct Site final : Transport {
         explicit Site(Trio& owner) : trio(owner) {}
 
         void send(NodeId to, const commit::Message& message, uint64_t key) override {
+            trio.has_requested_vote |= std::holds_alternative<commit::Prepare>(message);
             trio.note(describe(message) + " to " + text_of(to) + " key " + std::to_string(key));
             trio.packets_.emplace_back([this, to, message] {
                 trio.sites_[to.value - 1].manager->remote().receive(manager->life(), message,
@@ -84,6 +85,7 @@ class Trio {
         std::unique_ptr<Manager> manager;
         Lsn unread;
         uint32_t last_serial = 0;
+        int handlers = 0;
         NodeCounters counted;
     };
 
@@ -132,9 +134,11 @@ class Trio {
         note(describe(made.tag));
         packets_.emplace_back([this, &callee, made] {
             must(callee.manager->remote().admit(made));
+            has_parallel_calls |= ++callee.handlers > 1;
             note("admitted");
             work(callee);
             packets_.emplace_back([this, &callee, made] {
+                --callee.handlers;
                 callee.manager->remote().leave(made.tag,
                                                one_in(3) ? EarlyVote::off : EarlyVote::leaf);
             });

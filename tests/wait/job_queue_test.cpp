@@ -37,6 +37,16 @@ TEST_F(QueuedJobs, StartInTheirOrderExceptAfterAForce) {
               (std::vector{Lane::resumed, Lane::handler, Lane::step, Lane::handler, Lane::force}));
 }
 
+TEST_F(QueuedJobs, KeepTheirOrderInALaneThatNeverRunsEmpty) {
+    int next = 0;
+    for (int posted = 0; posted < 2000; ++posted) {
+        queue_.push(Lane::handler, [&next, posted] { EXPECT_EQ(posted, next++); });
+        if (posted % 10 != 0) queue_.start(Lane::handler, now_)();
+    }
+    EXPECT_EQ(next, 1800);
+    EXPECT_EQ(start_all().size(), 200U);
+}
+
 TEST_F(QueuedJobs, BlockedStepsTakeThreadsSlowlyAndHoldUpNoOtherLane) {
     push(Lane::step, 100);
     EXPECT_EQ(start_all().size(), 32U);

@@ -140,6 +140,28 @@ TEST_P(Scheduler, ThreadsTakeOverFromAStuckLoopAndCallItBack) {
     }
 }
 
+TEST_P(Scheduler, ThreadsTakeOverFromALoopThatIsStuckInItsFirstRound) {
+    std::this_thread::sleep_for(std::chrono::milliseconds(20));  // The ticks end.
+    rounds_->run_in_loop(kOfLoop);
+    rounds_->post(Lane::callback, [this] {
+        rounds_->post(Lane::step, [this] { release_.set_value(); });
+        released_.wait();
+        ++count_;
+    });
+    while (count_ == 0) rounds_->run_in_loop(kOfLoop);
+    rounds_->close();
+    EXPECT_EQ(count_, 1);
+}
+
+TEST(Poller, AnInterruptionEndsOneWait) {
+    const std::unique_ptr<Poller> poller = Poller::open().value();
+    poller->interrupt();
+    const Poller::Input input = poller->read(poller->wait(std::chrono::minutes(1)));
+    EXPECT_TRUE(input.has_interruption);
+    EXPECT_EQ(input.sources, 0);
+    EXPECT_FALSE(poller->has_input());
+}
+
 TEST_P(Scheduler, ALoopThatAnnouncesAWaitLeavesAllItsNodes) {
     const auto other = Rounds::with_poller().value();
     Rounds::with_poller().value()->run_in_loop(kOfLoop);

@@ -14,6 +14,7 @@ import threading
 import time
 
 import pytest
+import uvloop
 
 import cinnabar_log as cnb
 
@@ -58,8 +59,10 @@ async def soon(condition):
 
 
 def in_loop(test):
-    def run():
-        asyncio.run(asyncio.wait_for(test(), 120))
+    @pytest.mark.parametrize("library", [asyncio, uvloop], ids=["asyncio", "uvloop"])
+    def run(library):
+        with asyncio.Runner(loop_factory=library.new_event_loop) as runner:
+            runner.run(asyncio.wait_for(test(), 120))
     run.__name__ = test.__name__
     return run
 

@@ -4,6 +4,7 @@
 
 #include <future>
 
+#include "cinnabar/asio.hpp"
 #include "linked.hpp"
 
 namespace cinnabar::ipc_test {
@@ -72,6 +73,34 @@ TEST_P(LeadingLoop, RunsCompletionsAndAsynchronousHandlersButNoBlockingOne) {
         EXPECT_TRUE(soon([&] { return transfer("later") && has_served_here; }));
         EXPECT_TRUE(soon([&] { return transfer("put"); }));
         EXPECT_EQ(server_->value(), "value");
+    });
+}
+
+TEST_P(LeadingLoop, AsioLeadsWhileItRunsAndStillRunsOutOfWork) {
+    on_every_link([&] {
+        start_both();
+        must(server_->rpc->handle("empty", [](const RpcRequest&) { return Reply(); }));
+        asio::io_context loop;
+        std::optional<with_asio::Leader> leader(std::in_place, loop, *client_->rpc);
+        const auto is_completed_in_loop = [&] {
+            std::promise<std::thread::id> thread;
+            auto work = asio::make_work_guard(loop);
+            const auto done = [&](const Reply&) {
+                asio::post(loop, [&, id = std::this_thread::get_id()] {
+                    thread.set_value(id);
+                    work.reset();
+                });
+            };
+            asio::post(
+                loop, [&] { must(client_->rpc->call_async(server_->address, "empty", "", done)); });
+            loop.restart();
+            loop.run();
+            return thread.get_future().get() == loop_;
+        };
+        EXPECT_TRUE(soon(is_completed_in_loop));
+        leader.reset();
+        EXPECT_FALSE(is_completed_in_loop());
+        client_.reset();  // Its thread may still use the loop.
     });
 }
 
