@@ -127,6 +127,7 @@ class LoopHandler:
     def __init__(self, node: _native.Handle, name: str, handler: AsyncHandler) -> None:
         self._name, self._handler = name, handler
         self._tasks: set[asyncio.Task[None]] = set()  # The loop keeps only weak references.
+        self._overdue: set[asyncio.Task[None]] = set()
         self._loop, in_flight = running_loop()
         token = next(in_flight.tokens)
         self._context = _native.rpc_handle_async(in_flight.completions, token, node, name,
@@ -137,7 +138,7 @@ class LoopHandler:
         request = AsyncRequest(responder, Tid(*tid), payload)
         task = self._loop.create_task(self._run(request))
         self._tasks.add(task)
-        deadline = self._loop.call_later(request.time_left, task.cancel)
+        deadline = self._loop.call_later(request.time_left, self._time_out, task)
         task.add_done_callback(functools.partial(self._end, responder, deadline))
 
     def cancel_all(self) -> None:
@@ -153,12 +154,18 @@ class LoopHandler:
             answer = _answer_after(self._name, raised)
         _respond(request._responder, answer)
 
-    def _end(self, responder: _native.Handle, deadline: asyncio.TimerHandle,
+    def _time_out(self, task: asyncio.Task[None]) -> None:
+        """The loop's clock would not show this later, because that of uvloop rounds."""
+        self._overdue.add(task)
+        task.cancel()
+
+    def _end(self, responder: _native.Handle, deadline: asyncio.Handle,
              task: asyncio.Task[None]) -> None:
         deadline.cancel()
         self._tasks.discard(task)
+        is_late = task in self._overdue
+        self._overdue.discard(task)
         if task.cancelled():
-            is_late = self._loop.time() >= deadline.when()
             why = "has not answered by the call's deadline" if is_late else "was cancelled"
             message = f"the handler {self._name!r} {why}".encode(errors="replace")
             _respond(responder, ("timed_out" if is_late else "failed", message, True))

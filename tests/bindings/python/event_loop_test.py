@@ -367,6 +367,20 @@ async def test_a_loop_that_leads_runs_no_apply_and_leaves_no_descriptor_behind()
 
 
 @in_loop
+async def test_a_handler_without_time_left_times_out():
+    async def linger(_):
+        await asyncio.Event().wait()
+
+    faults = []
+    asyncio.get_running_loop().set_exception_handler(lambda _, fault: faults.append(fault))
+    with open_server(deadline=0.001) as server, await connect(server, linger=linger) as client:
+        for _ in range(20):
+            with pytest.raises(cnb.TimedOut):
+                await client.call_async(None, SERVER, "linger")
+    assert not faults
+
+
+@in_loop
 async def test_a_close_in_the_loop_does_not_wait_for_the_loops_handlers():
     running = asyncio.Event()
 
