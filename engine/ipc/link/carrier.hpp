@@ -27,6 +27,8 @@ class Carrier {
     // has_room() after a receive(). A failure also gives 0, and receive() reports it.
     virtual size_t send(std::string_view bytes) = 0;
     virtual bool has_room() const { return false; }
+    // Whether send() usually makes no system call.
+    virtual bool has_cheap_writes() const { return false; }
     // Returns less than the buffer's size only if no more has arrived. An error is the end.
     virtual Result<size_t> receive(std::span<char> buffer) = 0;
     // Ends it for both sides, and wakes a thread that waits for the descriptor.

@@ -190,6 +190,7 @@ class WorkerCarrier final : public UcxCarrier {
         return outgoing_.size();
     }
 
+    bool has_cheap_writes() const override { return true; }
     bool has_room() const override {
         const std::lock_guard lock(mutex_);
         return sending_ == nullptr && !end_;
