@@ -2,7 +2,7 @@
 //
 // The first of them posts one job that forces for all. That job follows those that are queued
 // already, so the requests of one read share a force. On a disk its thread steps aside during the
-// sync, and what arrives meanwhile shares the next one.
+// sync, and what arrives meanwhile shares the next one, which the same thread begins at once.
 //
 // Any thread may call it, without the node's mutex. Its own mutex is held during no call.
 #pragma once
@@ -28,7 +28,7 @@ class ForceQueue {
 
   private:
     void schedule();
-    void force_for_all();
+    bool force_for_all();
 
     Executor& executor_;
     NodeLog& log_;
