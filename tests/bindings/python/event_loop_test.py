@@ -61,7 +61,8 @@ async def soon(condition):
 def in_loop(test):
     @pytest.mark.parametrize("library", [asyncio, uvloop], ids=["asyncio", "uvloop"])
     def run(library):
-        with asyncio.Runner(loop_factory=library.new_event_loop) as runner:
+        debug = library is asyncio and sys.flags.dev_mode  # That mode of uvloop is very slow.
+        with asyncio.Runner(debug=debug, loop_factory=library.new_event_loop) as runner:
             runner.run(asyncio.wait_for(test(), 120))
     run.__name__ = test.__name__
     return run
