@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/memory_shortage.hpp"
+
 namespace cinnabar::node {
 
 namespace {
@@ -59,6 +61,7 @@ void Promotion::promote_distributed() const {
 
 void Promotion::promote(Branch& branch) const {
     if (!branch.is_short() || branch.is_forgotten) return;
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     const ShortState::Stage stage = branch.path.stage;
     branch.path.move_to(ShortState::Stage::promoted);
     branch.is_leaf() ? replay_leaf(branch, stage) : replay_owner(branch, stage);

@@ -14,7 +14,8 @@ cinnabar_test(log
     LIBRARIES log UNOPTIMISED)
 # This program replaces operator new, as the sanitizers do.
 if(NOT CINNABAR_SANITIZE)
-    cinnabar_test(log_allocation SOURCES allocation_test.cpp LIBRARIES log UNOPTIMISED)
+    cinnabar_test(log_allocation SOURCES allocation_test.cpp failing_new.cpp
+                  LIBRARIES log UNOPTIMISED)
 endif()
 # This program replaces the calls that sync, so it is separate. It mounts file systems.
 if(NOT CMAKE_CROSSCOMPILING)

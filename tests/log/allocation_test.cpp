@@ -1,31 +1,8 @@
 // Each allocation of a workload fails in turn. This program replaces operator new for that.
 #include <map>
-#include <new>
 
+#include "log/failing_new.hpp"
 #include "log/fixture.hpp"
-
-namespace {
-// The allocation of this thread that lowers it to 0 finds no memory.
-thread_local size_t allocations_until_failure = 0;
-}  // namespace
-
-// NOLINTBEGIN(*-no-malloc)
-void* operator new(size_t bytes) {
-    if (allocations_until_failure != 0 && --allocations_until_failure == 0) {
-        const std::new_handler handler = std::get_new_handler();
-        if (handler == nullptr) throw std::bad_alloc();
-        handler();
-    }
-    if (void* const memory = std::malloc(bytes)) return memory;
-    throw std::bad_alloc();
-}
-[[gnu::noinline]] void operator delete(void* memory) noexcept {
-    std::free(memory);
-}
-[[gnu::noinline]] void operator delete(void* memory, size_t /*bytes*/) noexcept {
-    std::free(memory);
-}
-// NOLINTEND(*-no-malloc)
 
 namespace cinnabar::log_test {
 namespace {

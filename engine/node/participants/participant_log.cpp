@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "base/check.hpp"
+#include "base/memory_shortage.hpp"
 #include "node/log/records.hpp"
 #include "node/log/relocation.hpp"
 
@@ -58,6 +59,7 @@ Result<Lsn> ParticipantLog::append(const Tid& tid, ServiceId service, Bytes reco
 // The append counts as an enlistment, so that a concurrent checkpoint does not release the record.
 Result<Lsn> ParticipantLog::append_before_vote(const Tid& tid, ServiceId service, uint32_t request,
                                                Bytes record, uint16_t kind) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     {
         std::lock_guard lock(mutex_.of(tid));
         if (!table_.awaits_vote(tid, service, request)) return already_answered(tid);
@@ -80,6 +82,7 @@ Result<Lsn> ParticipantLog::append_before_vote(const Tid& tid, ServiceId service
 Result<void> ParticipantLog::attach(const Tid& tid, ServiceId service, uint32_t request,
                                     std::span<const Bytes> records, uint16_t kind) {
     constexpr uint64_t kAttachedBytesMax = 16 << 10;
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     if (auto valid = check(service, kind); !valid) return valid;
     uint64_t bytes = copy_bytes(0);
     for (const Bytes record : records) bytes += copy_bytes(record.size());

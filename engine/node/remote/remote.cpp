@@ -56,6 +56,7 @@ Result<Call> Remote::make_call(const Tid& tid, const NodeLife& callee, bool can_
 }
 
 Result<Call> Remote::hold(const Tid& tid) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     Actions actions;
     std::lock_guard lock(to_.mutex.of(tid));
     const auto refusal =
@@ -69,6 +70,7 @@ Result<Call> Remote::hold(const Tid& tid) {
 }
 
 void Remote::release(const Tid& tid) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     Actions actions;
     std::lock_guard lock(to_.mutex.of(tid));
     driver_.step(commit::Leave{tid, {}}, actions);
@@ -371,6 +373,7 @@ Remote::Links Remote::links_of(const Tid& tid) {
 
 // A standing transaction has no owner and no deadline. peer_lost() aborts it.
 Result<Work> Remote::enter_standing(NodeId client) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     std::unique_lock lock(to_.mutex);
     Tid tid = peers_.standing_of(client);
     if (!tid) {
