@@ -1,3 +1,5 @@
-cinnabar_room(locks SOURCES handler_turns.cpp turn_group.cpp USES wait)
+cinnabar_room(locks
+    SOURCES deadlock_detector.cpp edge_chaser.cpp handler_turns.cpp lock_queue.cpp turn_group.cpp
+    USES wait)
 
 cinnabar_tune_for_commits(cinnabar_locks)

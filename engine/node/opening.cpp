@@ -19,6 +19,7 @@ constexpr std::chrono::milliseconds kLowSpaceAfterOpen{50};
 
 // The transport of a node without peers. Its pool may still hold transactions that wait for some.
 class NoTransport final : public Transport {
+    bool can_have_peers() const override { return false; }
     void send(NodeId, const commit::Message&, uint64_t) override {}
     void reply(const commit::CallTag&, const commit::ReplyTag&) override {}
 };

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "commit/protocol.hpp"
+#include "locks/lock_probe.hpp"
 
 namespace cinnabar::node {
 
@@ -21,6 +22,9 @@ class Transport {
     // The reply to this call leaves now, and takes the tag along. Once for each call that was
     // admitted and whose handler has left.
     virtual void reply(const commit::CallTag& call, const commit::ReplyTag& tag) = 0;
+    // It does not block. Returns false if there is no session, or the node does not know probes.
+    virtual bool send_probe(NodeId /*to*/, const LockProbe& /*probe*/) { return false; }
+    virtual bool can_have_peers() const { return true; }
     // A Tid can be guessed. So its calls carry a secret, too, which only those learn who are called
     // in it. 0: nodes believe each other. Any thread, under the mutex of a shard.
     virtual uint64_t draw_key() { return 0; }

@@ -1,7 +1,7 @@
 # Ready-made participants. Of the node, they use only the public headers.
 cinnabar_room(services
     SOURCES retry.cpp
-            locks/locks.cpp locks/lock_manager.cpp locks/lock_queue.cpp
+            locks/locks.cpp locks/lock_manager.cpp
             state/logged_state.cpp state/pending_writes.cpp state/space_queue.cpp
             state/state_format.cpp
             state/written_ranges.cpp

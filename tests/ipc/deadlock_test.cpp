@@ -74,7 +74,8 @@ TEST_P(Deadlock, AcrossNodesAbortsTheYoungerAndCommitsTheOlder) {
         auto waiting =
             std::async(std::launch::async, lock, std::cref(*of_older), std::cref(older), 2);
         const grpc::Status refused = lock(*of_younger, younger, 1);
-        EXPECT_TRUE(log_test::contains(refused.error_message(), "older transaction"))
+        EXPECT_TRUE(log_test::contains(refused.error_message(),
+                                       "for the older transaction " + text_of(older.tid())))
             << refused.error_message();
         EXPECT_EQ(code_of(younger.commit()), Errc::aborted);
         EXPECT_TRUE(waiting.get().ok());

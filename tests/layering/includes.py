@@ -18,7 +18,7 @@ LIBRARY_OF = (
 )
 WITH_GRPC = re.compile(r"grpc(pp)?/|ipc/grpc/|(ipc/include/)?cinnabar/grpc\.hpp|.*\.grpc\.pb")
 # The state machines have no threads, clocks or sockets.
-PURE = ("commit/", "ipc/core/")
+PURE = ("commit/", "ipc/core/", "locks/edge_chaser", "locks/lock_probe")
 IMPURE = re.compile(r"(thread|mutex|shared_mutex|condition_variable|atomic|unistd\.h)$"
                     r"|sys/|os/|seam/|ipc/(link|session|tls)/")
 # The session core sees only this header of the node, so that other edits do not rebuild it.

@@ -127,7 +127,7 @@ TEST_P(Locks, WithoutAConflictNoSharedMutexIsTaken) {
         must(scan.commit());
         must(request.get());
     }
-    const std::unique_lock shared_mutex = services::LockQueue(milliseconds(1)).lock();
+    const std::unique_lock shared_mutex = LockQueue::lock();
     Transaction first = begin(), second = begin();
     for (const Transaction* transaction : {&first, &second}) {
         const Tid& tid = transaction->tid();

@@ -2,10 +2,10 @@
 // LoggedState (logged_state.hpp) has a lock table built in.
 //
 // Deadlocks. All lock tables of a process share one waits-for graph. A request that closes a cycle
-// in it aborts the youngest transaction of the cycle at once. A cycle through several processes is
-// broken by age (wait-die): a transaction that spans nodes waits for an older one only for the
-// table's `patience`, and then aborts. Cycles through other locks, such as PostgreSQL's, end at a
-// deadline. So do those of a local transaction that calls a node while it waits in another thread.
+// in it aborts the youngest transaction of the cycle at once. Nodes find a cycle through several
+// processes with probes, and abort its youngest too. If a holder is in doubt, or its waits cannot
+// be followed, a younger transaction that spans nodes aborts after the table's `patience`
+// (wait-die). Cycles through other locks, such as PostgreSQL's, end at a deadline.
 //
 // Handlers. Those of one transaction's calls run at once. A handler that asks for a lock waits
 // until the others that have asked for a conflicting one have returned (engine/doc/RPC.md).

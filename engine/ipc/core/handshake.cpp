@@ -29,6 +29,7 @@ v1::Packet hello_of(const Peer& self, uint64_t session) {
     hello.set_knows_hand_over(self.knows_hand_over);
     hello.set_takes_over(self.takes_over);
     hello.set_takes_calls(self.takes_calls);
+    hello.set_knows_lock_probes(self.knows_lock_probes);
     if (self.restored) hello.set_restored(*self.restored);
     hello.set_pool(self.pool);
     hello.set_file(self.file);
@@ -64,7 +65,8 @@ Result<Peer> read_hello(const v1::Packet& packet) {
                 .restored = hello.has_restored() ? std::optional(hello.restored()) : std::nullopt,
                 .pool = hello.pool(),
                 .file = hello.file(),
-                .runs = runs};
+                .runs = runs,
+                .knows_lock_probes = hello.knows_lock_probes()};
 }
 
 }  // namespace cinnabar::ipc

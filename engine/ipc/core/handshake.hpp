@@ -28,6 +28,7 @@ struct Peer {
     std::optional<uint32_t> restored = {};  // As NodePool::restored. Older releases omit it.
     uint64_t pool = 0, file = 0;  // As NodePool::short_id and file_id, or 0 if they are unknown.
     PoolRuns runs = {};
+    bool knows_lock_probes = true;
     friend bool operator==(const Peer&, const Peer&) = default;
 };
 

@@ -15,6 +15,7 @@
 #include "ipc/core/proto_bytes.hpp"
 #include "ipc/peer.pb.h"
 #include "locks/handler_turns.hpp"
+#include "locks/lock_probe.hpp"
 #include "node/transport_types.hpp"
 
 namespace cinnabar::ipc {
@@ -66,6 +67,10 @@ std::optional<node::RestoreFinding> decode(const v1::Finding& stated);
 
 void encode(const Tid& tid, const TurnMessage& message, ProtoWriter& out);
 std::optional<std::pair<Tid, TurnMessage>> decode_turns(std::string_view bytes);
+
+// It writes a whole packet, and the decoder reads that packet's field.
+void encode(const LockProbe& probe, ProtoWriter& packet);
+std::optional<LockProbe> decode_lock_probe(std::string_view bytes);
 
 v1::Life encode(const NodeLife& life);
 std::optional<NodeLife> decode(const v1::Life& life);

@@ -27,13 +27,14 @@ Error no_answer_at(const Peers& peers, const std::string& address) {
         .value();
 }
 
-// The first field tells.
+// The first field tells. The first byte of the fields from 16 on also has its highest bit set, so
+// the fields 32, 48 and so on pass for traffic too, and the inbox ignores them.
 bool is_traffic(std::string_view packet) {
     const int field = static_cast<unsigned char>(packet.front()) >> 3;
     return field == v1::Packet::kMessagesFieldNumber ||
            field == v1::Packet::kAddressesFieldNumber || field == v1::Packet::kRequestFieldNumber ||
            field == v1::Packet::kResponseFieldNumber || field == v1::Packet::kTurnsFieldNumber ||
-           field == v1::Packet::kAbandonedFieldNumber;
+           field == v1::Packet::kAbandonedFieldNumber || field == v1::Packet::kLockProbeFieldNumber;
 }
 
 }  // namespace
@@ -322,6 +323,18 @@ void Peers::send_packet(NodeId to, std::string_view packet) {
     const Lock lock(mutex_);
     if (const Sessions::Met met = core_->met(to); met.is_ready)
         session_of(met.session).send_bytes(packet, {}, Urgency::immediate);
+}
+
+bool Peers::send_probe(NodeId to, const LockProbe& probe) {
+    ProtoWriter packet;
+    encode(probe, packet);
+    const Lock lock(mutex_);
+    const Sessions::Met met = core_ ? core_->met(to) : Sessions::Met{};
+    if (met.peer == nullptr || !met.peer->knows_lock_probes) return false;
+    // A probe that is dropped here is repeated later.
+    if (met.is_ready && !is_congested(met.session))
+        session_of(met.session).send_bytes(packet.view(), {}, Urgency::notice);
+    return true;
 }
 
 void Peers::drains() {

@@ -63,7 +63,8 @@ Result<Call> Remote::hold(const Tid& tid) {
         driver_.step(commit::Enter{tid, {}, ServiceClass::stateless}, actions).refusal;
     driver_.run_elsewhere(std::move(actions));
     if (refusal) return fail(error_of(tid, *refusal, to_.table));
-    const Branch& branch = to_.table.branch(tid);
+    Branch& branch = to_.table.branch(tid);
+    ++branch.unsent_calls;
     return Call{.tag = {},
                 .time_left = to_.timers.time_left(branch.timers),
                 .is_owned_here = branch.has_owner};
@@ -73,6 +74,7 @@ void Remote::release(const Tid& tid) {
     const OnMemoryShortage waits(OnMemoryShortage::wait);
     Actions actions;
     std::lock_guard lock(to_.mutex.of(tid));
+    if (Branch* const branch = to_.table.find_branch(tid)) --branch->unsent_calls;
     driver_.step(commit::Leave{tid, {}}, actions);
     driver_.run_elsewhere(std::move(actions));
 }

@@ -1,12 +1,10 @@
 // The locks of one table that may conflict with a waiting request, the queue of those requests, and
-// the detection of deadlocks. All queues of a process share one waits-for graph and its mutex. The
+// the detection of deadlocks within a process. All queues of a process share one waits-for graph and its mutex. The
 // caller of any other method than lock() holds that mutex.
 //
 // The requests for the same keys form a *line*. Requests are granted in the order of their arrival,
 // across lines too. The cost of an arrival or a release does not grow with the length of a line.
 #pragma once
-
-#include <unistd.h>
 
 #include <chrono>
 #include <functional>
@@ -18,32 +16,30 @@
 #include <unordered_set>
 
 #include "locks/granted_locks.hpp"
+#include "locks/lock_probe.hpp"
 
-namespace cinnabar::services {
+namespace cinnabar {
 
 class LockQueue {
   public:
-    using Began = std::optional<std::chrono::system_clock::time_point>;
-
-    // Deadlocks are decided by this order, which is the same at all nodes.
-    struct Age {
-        Began began;
-        Tid tid;
-
-        // An unknown age counts against the transaction that would wait.
-        bool may_be_younger_than(const Age& other) const {
-            return !began || !other.began ||
-                   std::tie(began, tid) > std::tie(other.began, other.tid);
-        }
-    };
-
+    using Age = TransactionAge;
     struct Line;
+    struct Waiter;
+
+    // It is told of the new edges of the graph, under the mutex, and does not change the queue.
+    class Observer {
+      public:
+        virtual void on_wait(Waiter& waiter) = 0;
+        virtual void on_verdict(Waiter& waiter) = 0;
+        virtual void on_new_holder(const Age& holder) = 0;
+        virtual ~Observer() = default;
+    };
     // A request. Its owner keeps it until it has its verdict.
     struct Waiter {
         LockQueue& table;
         Age age;
         const Lock& lock;
-        bool is_distributed;
+        Observer* observer;  // It may be null.
         std::function<void()> wake;                // It is called under the mutex.
         std::optional<Result<void>> verdict = {};  // Set when it leaves the queue.
 
@@ -58,17 +54,28 @@ class LockQueue {
         size_t exclusive = 0;        // So many of them want an exclusive lock,
         size_t skipping = 0;         // and so many skip the queue.
     };
+    struct Graph {
+        static Graph& of_this_process();
 
-    explicit LockQueue(std::chrono::milliseconds patience)
-        : patience_(patience), graph_(Graph::of_this_process()) {}
+        std::unordered_multimap<Tid, Waiter*> waiters;
+        std::unordered_set<const LockQueue*> tables;  // Those that have waiters.
+    };
 
-    std::unique_lock<std::mutex> lock() const { return std::unique_lock(graph_.mutex); }
+    // A simulation passes a graph for each of its nodes.
+    explicit LockQueue(std::chrono::milliseconds patience, Graph& graph = Graph::of_this_process())
+        : patience_(patience), graph_(graph) {}
+
+    static std::unique_lock<std::mutex> lock();
 
     // Grants the lock and returns true, or puts the request in the queue.
     bool try_acquire(Waiter& waiter);
-    // Call it for a request in the queue: at first, whenever it is woken without a verdict, and
-    // with `is_overdue` whenever a distributed one has waited for patience().
-    void check(Waiter& waiter, bool is_overdue);
+    // Call it for a request in the queue: at first, and whenever it is woken without a verdict.
+    static void break_deadlocks(Waiter& waiter);
+    // Returns the other transactions whose locks block the request, or a request before it that it
+    // must wait for. It is granted only after all of them have ended, unless a request leaves.
+    std::vector<Age> holders_for(const Waiter& waiter) const;
+    // Ends the request as the victim of a deadlock.
+    void abort(Waiter& victim, const std::string& why);
     // Ends the request with this error.
     void withdraw(Waiter& waiter, const Error& error);
     std::chrono::milliseconds patience() const { return patience_; }
@@ -82,7 +89,7 @@ class LockQueue {
 
   private:
     struct Owner {
-        Began began;
+        Age age;
         std::vector<Lock> locks;
     };
     struct ByKeys {
@@ -95,14 +102,6 @@ class LockQueue {
         }
     };
     using Lines = std::map<KeyRange, Line, ByKeys>;
-    struct Graph {
-        static Graph& of_this_process();
-
-        const pid_t process = ::getpid();
-        std::mutex mutex;
-        std::unordered_multimap<Tid, Waiter*> waiters;
-        std::unordered_set<const LockQueue*> tables;  // Those that have waiters.
-    };
     // A search of the graph. `path` leads from its start to the last visited transaction.
     struct Search {
         std::vector<Waiter*> path = {};
@@ -113,17 +112,18 @@ class LockQueue {
     template <class Visit>
     bool any_line(const KeyRange& keys, const Visit& visit) const;
     template <class Visit>
+    bool any_holder(const Waiter& waiter, const Visit& visit) const;
+    template <class Visit>
+    bool any_earlier_request(const Waiter& waiter, const Visit& visit) const;
+    template <class Visit>
     bool any_blocker(const Waiter& waiter, const Visit& visit) const;
-    template <class Test>
-    bool reaches(Waiter& from, Search& search, const Test& test) const;
+    bool reaches(Waiter& from, Search& search, const Tid& goal) const;
     bool is_blocked(const Waiter& waiter) const;
     bool is_awaited(const Tid& tid) const;
     void grant_waiters(std::span<const Lock> freed);
     void grant_in(const Line& line);
     void enqueue(Waiter& waiter);
     void dismiss(Waiter& waiter, Result<void> verdict);
-    void abort(Waiter& victim, const std::string& why);
-    void break_deadlocks(Waiter& waiter);
 
     const std::chrono::milliseconds patience_;
     Graph& graph_;
@@ -134,4 +134,4 @@ class LockQueue {
     uint64_t arrivals_ = 0;
 };
 
-}  // namespace cinnabar::services
+}  // namespace cinnabar

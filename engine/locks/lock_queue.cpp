@@ -1,21 +1,41 @@
-#include "services/locks/lock_queue.hpp"
+#include "locks/lock_queue.hpp"
 
 #include <atomic>
 #include <utility>
 
 #include "base/check.hpp"
 #include "locks/lock_list.hpp"
+#include "base/fork_guard.hpp"
+#include "base/memory_shortage.hpp"
 
-namespace cinnabar::services {
+namespace cinnabar {
 
-// A child of fork() gets a graph of its own, because a thread of the parent may hold the mutex.
-// Graphs are never freed, so tables may be static objects.
+namespace {
+
+struct ProcessLocks {
+    const uint32_t process = begin_life();
+    std::mutex mutex;
+    LockQueue::Graph graph;
+};
+
+// A child of fork() gets its own, because a thread of the parent may hold the mutex. They are never
+// freed, so tables may be static objects.
+ProcessLocks& locks_of_this_process() {
+    static std::atomic<ProcessLocks*> current = nullptr;
+    ProcessLocks* locks = current;
+    if (locks != nullptr && locks->process == alive_word()) return *locks;
+    auto fresh = std::make_unique<ProcessLocks>();
+    return current.compare_exchange_strong(locks, fresh.get()) ? *fresh.release() : *locks;
+}
+
+}  // namespace
+
 LockQueue::Graph& LockQueue::Graph::of_this_process() {
-    static std::atomic<Graph*> current = nullptr;
-    Graph* graph = current;
-    if (graph != nullptr && graph->process == ::getpid()) return *graph;
-    auto fresh = std::make_unique<Graph>();
-    return current.compare_exchange_strong(graph, fresh.get()) ? *fresh.release() : *graph;
+    return locks_of_this_process().graph;
+}
+
+std::unique_lock<std::mutex> LockQueue::lock() {
+    return std::unique_lock(locks_of_this_process().mutex);
 }
 
 // --- Lines --------------------------------------------------------------------------------------
@@ -38,6 +58,7 @@ bool LockQueue::any_line(const KeyRange& keys, const Visit& visit) const {
 }
 
 void LockQueue::enqueue(Waiter& waiter) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
     // A cycle needs a request that waits for this transaction. A later one searches for itself.
     const Tid& tid = waiter.age.tid;
     waiter.may_be_in_cycle = graph_.waiters.contains(tid) ||
@@ -51,6 +72,7 @@ void LockQueue::enqueue(Waiter& waiter) {
     line.skipping += waiter.skips_queue ? 1 : 0;
     graph_.waiters.emplace(tid, &waiter);
     if (waiting_++ == 0) graph_.tables.insert(this);
+    if (waiter.observer != nullptr) waiter.observer->on_wait(waiter);
 }
 
 void LockQueue::dismiss(Waiter& waiter, Result<void> verdict) {
@@ -64,20 +86,23 @@ void LockQueue::dismiss(Waiter& waiter, Result<void> verdict) {
     while (entry->second != &waiter) ++entry;
     graph_.waiters.erase(entry);
     if (--waiting_ == 0) graph_.tables.erase(this);
+    if (waiter.observer != nullptr) waiter.observer->on_verdict(waiter);
     waiter.verdict = std::move(verdict);
     waiter.wake();
 }
 
 // --- The waits-for graph ------------------------------------------------------------------------
 
-// A request waits for conflicting holders and for conflicting requests before it in the queue.
 template <class Visit>
-bool LockQueue::any_blocker(const Waiter& waiter, const Visit& visit) const {
+bool LockQueue::any_holder(const Waiter& waiter, const Visit& visit) const {
+    return granted_.any_conflict(waiter.lock, [&](const Tid& holder) {
+        return holder != waiter.age.tid && visit(owners_.at(holder).age);
+    });
+}
+
+template <class Visit>
+bool LockQueue::any_earlier_request(const Waiter& waiter, const Visit& visit) const {
     const Tid& tid = waiter.age.tid;
-    if (granted_.any_conflict(waiter.lock, [&](const Tid& holder) {
-            return holder != tid && visit(Age{owners_.at(holder).began, holder});
-        }))
-        return true;
     if (waiter.skips_queue) return false;
     return any_line(waiter.lock.keys, [&](const Line& line) {
         if (waiter.lock.mode == LockMode::shared && line.exclusive == 0) return false;
@@ -89,7 +114,7 @@ bool LockQueue::any_blocker(const Waiter& waiter, const Visit& visit) const {
             if (earlier.arrival > waiter.arrival || earlier.age.tid == tid ||
                 !conflict(earlier.lock.mode, waiter.lock.mode))
                 continue;
-            if (visit(earlier.age)) return true;
+            if (visit(earlier)) return true;
             // That request leads to all earlier ones, so a line has a linear number of edges.
             if (!earlier.skips_queue && earlier.lock.mode == LockMode::exclusive) break;
         }
@@ -97,16 +122,47 @@ bool LockQueue::any_blocker(const Waiter& waiter, const Visit& visit) const {
     });
 }
 
-// Returns whether `from` waits, directly or not, for a transaction that passes the test.
-template <class Test>
-bool LockQueue::reaches(Waiter& from, Search& search, const Test& test) const {
+// A request waits for conflicting holders and for conflicting requests before it in the queue.
+template <class Visit>
+bool LockQueue::any_blocker(const Waiter& waiter, const Visit& visit) const {
+    return any_holder(waiter, visit) ||
+           any_earlier_request(waiter, [&](const Waiter& earlier) { return visit(earlier.age); });
+}
+
+// An exclusive request has all the holders of the earlier ones in its line, so a long line is not
+// walked. The transactions of earlier requests count only when they have become holders.
+std::vector<LockQueue::Age> LockQueue::holders_for(const Waiter& waiter) const {
+    std::vector<Age> holders;
+    std::vector<const Waiter*> unvisited{&waiter};
+    std::unordered_set<const Waiter*> seen;
+    while (!unvisited.empty()) {
+        const Waiter& request = *unvisited.back();
+        unvisited.pop_back();
+        any_holder(request, [&](const Age& holder) {
+            if (holder.tid != waiter.age.tid) holders.push_back(holder);
+            return false;
+        });
+        any_earlier_request(request, [&](const Waiter& earlier) {
+            if ((earlier.line != request.line || request.lock.mode == LockMode::shared) &&
+                seen.insert(&earlier).second)
+                unvisited.push_back(&earlier);
+            return false;
+        });
+    }
+    std::ranges::sort(holders, {}, &Age::tid);
+    holders.erase(std::unique(holders.begin(), holders.end()), holders.end());
+    return holders;
+}
+
+// Returns whether `from` waits for the goal, directly or not.
+bool LockQueue::reaches(Waiter& from, Search& search, const Tid& goal) const {
     search.path.push_back(&from);
     const bool is_found = from.table.any_blocker(from, [&](const Age& blocker) {
-        if (test(blocker)) return true;
+        if (blocker.tid == goal) return true;
         if (!search.seen.insert(blocker.tid).second) return false;
         const auto [first, last] = graph_.waiters.equal_range(blocker.tid);
         return std::any_of(first, last,
-                           [&](const auto& next) { return reaches(*next.second, search, test); });
+                           [&](const auto& next) { return reaches(*next.second, search, goal); });
     });
     if (!is_found) search.path.pop_back();
     return is_found;
@@ -132,7 +188,7 @@ void LockQueue::break_deadlocks(Waiter& waiter) {
     while (!waiter.verdict && waiter.may_be_in_cycle) {
         Search cycle;
         waiter.may_be_in_cycle =
-            reaches(waiter, cycle, [&](const Age& age) { return age.tid == waiter.age.tid; });
+            waiter.table.reaches(waiter, cycle, waiter.age.tid);
         if (!waiter.may_be_in_cycle) return;
         Waiter* victim = &waiter;
         std::string members;
@@ -144,27 +200,17 @@ void LockQueue::break_deadlocks(Waiter& waiter) {
     }
 }
 
-// Every cycle through several nodes has a distributed transaction that waits for an older one,
-// perhaps by way of local ones. The test is repeated, because such a path can form later.
-void LockQueue::check(Waiter& waiter, bool is_overdue) {
-    Search search;
-    Tid older;
-    if (is_overdue && !waiter.verdict && reaches(waiter, search, [&](const Age& age) {
-            older = age.tid;
-            return waiter.age.may_be_younger_than(age);
-        }))
-        abort(waiter, "it spans nodes and waited for a lock of the older transaction " +
-                          text_of(older) + ", which may be a deadlock");
-    break_deadlocks(waiter);
-}
-
 // --- Granting and refusing ----------------------------------------------------------------------
 
 void LockQueue::grant(const Age& age, const Lock& lock) {
     Owner& owner = owners_[age.tid];
-    owner.began = age.began;
+    owner.age = age;
     owner.locks.push_back(lock);
     granted_.add(age.tid, lock);
+    any_line(lock.keys, [&](const Line& line) {
+        if (Observer* const observer = line.waiters.front()->observer) observer->on_new_holder(age);
+        return true;
+    });
     // If the transaction waits in another thread, its new lock may have closed a cycle.
     const auto [first, last] = graph_.waiters.equal_range(age.tid);
     for (auto other = first; other != last; ++other) {
@@ -240,4 +286,4 @@ void LockQueue::release(const Tid& tid) {
     grant_waiters(freed);
 }
 
-}  // namespace cinnabar::services
+}  // namespace cinnabar

@@ -1,0 +1,92 @@
+// Drives a node's EdgeChaser with the requests that wait in its lock tables, and with a clock.
+//
+// A cycle closes when a request begins to wait, or when a lock that is waited for gets a new
+// holder. Both start a search from the holder. Probes may be lost, so the searches are repeated
+// while the requests wait. All requests for one holder share a search.
+//
+// If searches keep losing the trail of one transaction, wait-die decides: a distributed transaction
+// aborts after its table's patience, unless it is the oldest on that trail. A single report is not
+// enough, because the transaction may just have ended.
+//
+// LockQueue::lock() guards all state, and is held during every call of the Host.
+#pragma once
+
+#include <chrono>
+#include <map>
+#include <unordered_map>
+
+#include "locks/edge_chaser.hpp"
+#include "locks/lock_queue.hpp"
+#include "seam/executor.hpp"
+
+namespace cinnabar {
+
+class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::Site {
+  public:
+    static constexpr std::chrono::milliseconds kRepeatInterval{100};
+
+    // None of these blocks.
+    class Host {
+      public:
+        virtual CallNeighbours neighbours_of(const Tid& tid) = 0;
+        // As EdgeChaser::Site::send.
+        virtual bool send_probe(NodeId to, const LockProbe& probe) = 0;
+        // Other nodes cannot guess the result. It may be 0 if they trust each other.
+        virtual uint64_t draw_secret() = 0;
+        virtual ~Host() = default;
+    };
+
+    // The executor runs no task after this object is destroyed.
+    DeadlockDetector(NodeId self, Host& host, Executor& executor)
+        : host_(host), executor_(executor), chaser_(self, *this) {}
+
+    // Any thread may call it, without the mutex.
+    void receive(NodeId from, LockProbe probe);
+
+  private:
+    using Time = Executor::Clock::time_point;
+    struct Waiting {
+        LockQueue::Waiter* waiter;
+        uint64_t number;
+        Time since;
+    };
+    struct LostTrail {
+        TransactionAge oldest;
+        Time first_report, last_report;
+    };
+
+    // As LockQueue::Observer.
+    void on_wait(LockQueue::Waiter& waiter) override;
+    void on_verdict(LockQueue::Waiter& waiter) override;
+    void on_new_holder(const TransactionAge& holder) override { search_again(holder); }
+
+    // As EdgeChaser::Site.
+    CallNeighbours neighbours_of(const Tid& tid) override { return host_.neighbours_of(tid); }
+    std::vector<EdgeChaser::Request> requests_of(const Tid& tid) override;
+    bool send(NodeId to, const LockProbe& probe) override { return host_.send_probe(to, probe); }
+    void abort(const Tid& tid, uint64_t request, const std::string& why) override;
+    void search_again(const TransactionAge& holder) override;
+    void on_lost(const Tid& holder, const Tid& lost, const TransactionAge& oldest) override;
+
+    uint64_t draw_number() { return (host_.draw_secret() + ++numbers_) << 1 | 1; }
+    void run_searches();
+    void schedule_repeat(const Waiting& waiting, Time now);
+    void repeat();
+    void apply_wait_die(Time now);
+    std::optional<std::string> reason_to_die(const Waiting& waiting, Time now);
+
+    Host& host_;
+    Executor& executor_;
+    EdgeChaser chaser_;
+    std::unordered_multimap<Tid, Waiting> waiting_;
+    std::map<Tid, TransactionAge> due_;  // A task will search from these holders.
+    // By the holder, and then by the transaction that could not be followed.
+    std::map<std::pair<Tid, Tid>, LostTrail> lost_trails_;
+    Time last_repeat_, next_repeat_ = Time::max();
+    uint64_t numbers_ = 0;
+};
+
+// Returns null if the node has no peers. The node defines it.
+DeadlockDetector* detector_of(const Work& work);
+
+}  // namespace cinnabar

@@ -1,0 +1,45 @@
+#include "node/remote/call_graph.hpp"
+
+#include <algorithm>
+
+namespace cinnabar::node {
+
+CallNeighbours CallGraph::neighbours_of(const Tid& tid) {
+    using State = CallNeighbours::State;
+    const std::lock_guard lock(to_.mutex.of(tid));
+    const Branch* const branch = to_.table.find_branch(tid);
+    if (branch == nullptr) return {State::unknown};
+    const commit::Transaction* const promoted = to_.table.find(tid);
+    if (promoted != nullptr ? !promoted->holds_services() : !to_.table.is_undecided(tid))
+        return {State::ended};
+
+    // A call that waits for room may wait for any of the calls in its window.
+    CallNeighbours found{branch->unsent_calls > 0 ? State::opaque : State::active};
+    const auto add_callee = [&](const NodeLife& callee) { found.callees.push_back(callee.node); };
+    if (promoted != nullptr) {
+        const commit::CallTracker& calls = promoted->parts().calls;
+        for (const commit::Edge& caller : calls.counts().heard)
+            found.callers.push_back(caller.node.node);
+        calls.for_each_callee(add_callee);
+        if (is_opaque(*branch, *promoted)) found.state = State::opaque;
+    } else if (branch->is_root()) {
+        branch->root().calls.for_each_callee(add_callee);
+    } else if (branch->is_leaf()) {
+        found.callers.push_back(tid.birth.node);
+    }
+    return found;
+}
+
+// It was recovered, or it is in doubt, or no call leads to its owner because of a hand-over.
+bool CallGraph::is_opaque(const Branch& branch, const commit::Transaction& transaction) const {
+    const commit::Roles& roles = transaction.parts().roles;
+    if (!branch.since || transaction.needs_operator()) return true;
+    if (!roles.former_owners().empty() && !roles.is_owned_here()) return true;
+    std::vector<NodeId> awaited = transaction.awaited(to_.table.options().decision_register);
+    std::erase_if(awaited, [&](NodeId node) { return node == to_.self().node || node.value == 0; });
+    return (transaction.is_prepared() || transaction.coordinator() == to_.self()) &&
+           !awaited.empty() &&
+           std::ranges::none_of(awaited, [&](NodeId node) { return peers_.is_connected(node); });
+}
+
+}  // namespace cinnabar::node
