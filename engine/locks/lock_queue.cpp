@@ -4,9 +4,8 @@
 #include <utility>
 
 #include "base/check.hpp"
-#include "locks/lock_list.hpp"
 #include "base/fork_guard.hpp"
-#include "base/memory_shortage.hpp"
+#include "locks/lock_list.hpp"
 
 namespace cinnabar {
 
@@ -58,7 +57,6 @@ bool LockQueue::any_line(const KeyRange& keys, const Visit& visit) const {
 }
 
 void LockQueue::enqueue(Waiter& waiter) {
-    const OnMemoryShortage waits(OnMemoryShortage::wait);
     // A cycle needs a request that waits for this transaction. A later one searches for itself.
     const Tid& tid = waiter.age.tid;
     waiter.may_be_in_cycle = graph_.waiters.contains(tid) ||
@@ -187,8 +185,7 @@ bool LockQueue::is_awaited(const Tid& tid) const {
 void LockQueue::break_deadlocks(Waiter& waiter) {
     while (!waiter.verdict && waiter.may_be_in_cycle) {
         Search cycle;
-        waiter.may_be_in_cycle =
-            waiter.table.reaches(waiter, cycle, waiter.age.tid);
+        waiter.may_be_in_cycle = waiter.table.reaches(waiter, cycle, waiter.age.tid);
         if (!waiter.may_be_in_cycle) return;
         Waiter* victim = &waiter;
         std::string members;
@@ -262,7 +259,7 @@ bool LockQueue::try_acquire(Waiter& waiter) {
     waiter.skips_queue = is_awaited(waiter.age.tid);
     waiter.arrival = ++arrivals_;
     const bool is_free = !is_blocked(waiter);
-    is_free ? grant(waiter.age, waiter.lock) : enqueue(waiter);
+    if (is_free) grant(waiter.age, waiter.lock);
     return is_free;
 }
 

@@ -1,6 +1,6 @@
 // The locks of one table that may conflict with a waiting request, the queue of those requests, and
-// the detection of deadlocks within a process. All queues of a process share one waits-for graph and its mutex. The
-// caller of any other method than lock() holds that mutex.
+// the detection of deadlocks within a process. All queues of a process share one waits-for graph
+// and its mutex. The caller of any other method than lock() holds that mutex.
 //
 // The requests for the same keys form a *line*. Requests are granted in the order of their arrival,
 // across lines too. The cost of an arrival or a release does not grow with the length of a line.
@@ -39,7 +39,7 @@ class LockQueue {
         LockQueue& table;
         Age age;
         const Lock& lock;
-        Observer* observer;  // It may be null.
+        Observer* observer;                        // It may be null.
         std::function<void()> wake;                // It is called under the mutex.
         std::optional<Result<void>> verdict = {};  // Set when it leaves the queue.
 
@@ -67,8 +67,10 @@ class LockQueue {
 
     static std::unique_lock<std::mutex> lock();
 
-    // Grants the lock and returns true, or puts the request in the queue.
+    // Grants the lock and returns true if nothing blocks it.
     bool try_acquire(Waiter& waiter);
+    // Call it right after try_acquire() has failed. No allocation in it may throw.
+    void enqueue(Waiter& waiter);
     // Call it for a request in the queue: at first, and whenever it is woken without a verdict.
     static void break_deadlocks(Waiter& waiter);
     // Returns the other transactions whose locks block the request, or a request before it that it
@@ -122,7 +124,6 @@ class LockQueue {
     bool is_awaited(const Tid& tid) const;
     void grant_waiters(std::span<const Lock> freed);
     void grant_in(const Line& line);
-    void enqueue(Waiter& waiter);
     void dismiss(Waiter& waiter, Result<void> verdict);
 
     const std::chrono::milliseconds patience_;

@@ -80,6 +80,7 @@ class Cluster {
             access->waiter->verdict.emplace();
             return wake();
         }
+        table.enqueue(*access->waiter);
         note_cycles();
         LockQueue::break_deadlocks(*access->waiter);
     }

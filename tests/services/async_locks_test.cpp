@@ -54,6 +54,27 @@ TEST_P(AsyncLocks, ThousandsWaitWithoutThreadsAndAreGrantedInOrder) {
     EXPECT_EQ(code_of(results_.at(kWaiters - 1)), Errc::aborted);
 }
 
+TEST_P(AsyncLocks, AWriteThatNeedNotWaitTakesEffectAtOnceBesideARange) {
+    const Transaction scan = node_->begin(), writer = node_->begin();
+    lock(scan, KeyRange::with_prefix("other"), LockMode::shared);
+    for (size_t count = 2; count < 100; ++count) {
+        write(writer, "key", std::to_string(count));
+        ASSERT_EQ(results_.reported(), count);
+        ASSERT_EQ(must(store_.get(writer.tid(), "key")), std::to_string(count));
+    }
+}
+
+TEST_P(AsyncLocks, AReadThatWouldMissAWaitingWriteAborts) {
+    const Transaction reader = node_->begin(), writer = node_->begin();
+    lock(reader, "key", LockMode::shared);
+    lock(writer, "key", LockMode::shared);
+    write(writer, "key", "cancelled").cancel();
+    must(store_.get(writer.tid(), "key"));
+    write(writer, "key", "new");
+    must(store_.get(writer.tid(), "other"));
+    EXPECT_EQ(code_of(store_.get(writer.tid(), "key")), Errc::aborted);
+}
+
 TEST_P(AsyncLocks, AChainOfCompletionsDoesNotGrowTheStack) {
     using Done = std::function<void(Result<void>)>;
     const Transaction open = node_->begin();

@@ -132,6 +132,12 @@ class LoggedState(abc.ABC):
                                      (keys, b"", _ONE) if type(keys) is bytes else _keys(keys),
                                      _mode(mode), 0, look)
 
+    async def look_up_async(self, tid: AnyTid, keys: Keys, look: Callable[[list[Fields]], _Result],
+                            *, mode: LockMode = "shared") -> _Result:
+        """As look_up(), while the event loop goes on. If it is cancelled, `look` is not called."""
+        await self.lock_async(tid, keys, mode)
+        return self.look_up(tid, keys, look, mode=mode)
+
     def read(self, tid: AnyTid, keys: Keys, look: Callable[[list[Fields]], _Result], *,
              mode: LockMode = "shared") -> _Result:
         """As look_up(), but `own` has all records that this transaction has written."""
