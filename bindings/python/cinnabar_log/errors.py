@@ -125,3 +125,16 @@ def error_of(code: str, message: str, lsn: int | None, offset: int, length: int)
     error = _CLASSES.get(code, Error)(message)
     error.code, error.lsn, error.byte_range = code, lsn, range(offset, offset + length) or None
     return error
+
+
+def error_within(raised: BaseException) -> Error | None:
+    """Returns the Error that an exception stands for. A TaskGroup wraps those of its tasks.
+
+    The first one counts, because the others may follow from it. But it must hide neither a
+    ProgramError nor an exception of another kind."""
+    if not isinstance(raised, BaseExceptionGroup):
+        return raised if isinstance(raised, Error) else None
+    errors = [error_within(one) for one in raised.exceptions]
+    if None in errors:
+        return None
+    return next((error for error in errors if isinstance(error, ProgramError)), errors[0])

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from . import _native
 from ._awaiting import running_loop
 from ._common import Buffer
-from .errors import Closed, Error, ProgramError
+from .errors import Closed, Error, ProgramError, error_within
 from .participant import Tid
 
 if TYPE_CHECKING:
@@ -108,8 +108,8 @@ def _answer_to(reply: Any) -> _Answer:
 
 
 def _answer_after(name: str, raised: BaseException) -> _Answer:
-    if isinstance(raised, Error):
-        return _error_answer(raised, True)
+    if (error := error_within(raised)) is not None:
+        return _error_answer(error, True)
     _logger.error("the handler %r raised", name, exc_info=raised)
     return "failed", f"the handler {name!r} raised {raised!r}".encode(errors="replace"), True
 
@@ -136,7 +136,8 @@ class LoopHandler:
 
     def start(self, responder: _native.Handle, tid: Any, payload: bytes) -> None:
         request = AsyncRequest(responder, Tid(*tid), payload)
-        task = self._loop.create_task(self._run(request))
+        # This callback has the context of whichever task first used the library in this loop.
+        task = contextvars.Context().run(lambda: self._loop.create_task(self._run(request)))
         self._tasks.add(task)
         deadline = self._loop.call_later(request.time_left, self._time_out, task)
         task.add_done_callback(functools.partial(self._end, responder, deadline))

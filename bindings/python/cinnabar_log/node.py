@@ -14,7 +14,16 @@ from ._awaiting import completion, in_thread, wait
 from ._callbacks import RUNS_LATER, check_callback, check_result, would_use
 from ._common import (Closing, Path, choice, milliseconds, uninterrupted, unless_forked,
                       wait_in_slices)
-from .errors import Aborted, Closed, Error, InvalidArgument, TimedOut, Unavailable, Undecided
+from .errors import (
+    Aborted,
+    Closed,
+    Error,
+    InvalidArgument,
+    TimedOut,
+    Unavailable,
+    Undecided,
+    error_within,
+)
 from .log import Options
 from .memory import MemoryOpener, RecoverableMemory
 from .own_records import OwnRecordCache
@@ -231,7 +240,8 @@ def _check_body(result: object, tid: Tid) -> None:
         check_result(result, _BODY)
 
 
-def _can_retry(error: Error, retry_unavailable: bool) -> bool:
+def _can_retry(raised: Exception, retry_unavailable: bool) -> bool:
+    error = error_within(raised)
     if isinstance(error, Aborted):
         return error.can_retry_help
     return retry_unavailable and isinstance(error, Unavailable)
@@ -370,7 +380,7 @@ class Node(Closing):
                         check_callback(body, _BODY)
                         _check_body(result, transaction.tid)
                     return result
-            except Error as error:
+            except (Error, ExceptionGroup) as error:
                 if not _can_retry(error, retry_unavailable) or time.monotonic() >= give_up_at:
                     raise
             # The module `random` would disturb a sequence that the program has seeded.
@@ -394,7 +404,7 @@ class Node(Closing):
                     if isinstance(result, RUNS_LATER):
                         _check_body(result, transaction.tid)
                     return result
-            except Error as error:
+            except (Error, ExceptionGroup) as error:
                 if not _can_retry(error, retry_unavailable) or time.monotonic() >= give_up_at:
                     raise
             await asyncio.sleep(backoff * os.urandom(1)[0] / 256)

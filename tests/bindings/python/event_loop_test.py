@@ -1,6 +1,7 @@
 """Event loops as nodes: async handlers, cancelled calls, and what a service needs beside them."""
 import asyncio
 import contextlib
+import contextvars
 import gc
 import json
 import os
@@ -107,6 +108,42 @@ async def test_an_async_handler_runs_in_the_loop_and_reports_errors():
             assert getattr(raised.value, "number", None) == number
             await asyncio.gather(transaction.commit_async(), return_exceptions=True)
             assert transaction.outcome.name == outcome
+
+
+@in_loop
+async def test_task_groups_keep_retries_and_program_errors():
+    lost = cnb.Aborted("lost")
+    failures = [[lost, lost], [lost, cnb.ProgramError(7)], [lost, KeyError()]]
+
+    async def throw(error):
+        raise error
+
+    async def work(request):
+        async with asyncio.TaskGroup() as group:
+            for error in failures.pop(0):
+                group.create_task(throw(error))
+
+    async def body(tid):
+        async with asyncio.TaskGroup() as group:
+            group.create_task(client.call_async(tid, SERVER, "work"))
+
+    async with open_server() as server, await connect(server, work=work) as client:
+        for code in "program", "failed":
+            with pytest.raises(ExceptionGroup) as raised:
+                await client.run_transaction_async(body)
+            assert raised.value.exceptions[0].code == code
+
+
+@in_loop
+async def test_a_handler_inherits_no_context_variable():
+    user = contextvars.ContextVar("user", default=b"none")
+    user.set(b"admin")
+
+    async def who(request):
+        return user.get()
+
+    async with open_server() as server, await connect(server, who=who) as client:
+        assert await client.call_async(None, SERVER, "who") == b"none"
 
 
 @in_loop
