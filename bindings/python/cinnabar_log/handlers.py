@@ -13,7 +13,7 @@ from . import _native
 from ._awaiting import running_loop
 from ._common import Buffer
 from .errors import Closed, Error, ProgramError, error_within
-from .participant import Tid
+from .participant import Outcome, Tid
 
 if TYPE_CHECKING:
     import asyncio
@@ -125,7 +125,7 @@ class LoopHandler:
     """Runs each call of an async handler as a task of the loop that is running now."""
 
     def __init__(self, node: _native.Handle, name: str, handler: AsyncHandler) -> None:
-        self._name, self._handler = name, handler
+        self._node, self._name, self._handler = node, name, handler
         self._tasks: set[asyncio.Task[None]] = set()  # The loop keeps only weak references.
         self._overdue: set[asyncio.Task[None]] = set()
         self._loop, in_flight = running_loop()
@@ -148,12 +148,25 @@ class LoopHandler:
             self._loop.call_soon_threadsafe(lambda: [task.cancel() for task in self._tasks])
 
     async def _run(self, request: AsyncRequest) -> None:
+        if request.is_caller_gone and self._is_over(request):
+            message = f"the handler {self._name!r} has not begun, because its transaction has ended"
+            _respond(request._responder, ("aborted", message.encode(errors="replace"), True))
+            return
         _responder.set(request._number)
         try:
             answer = _answer_to(await self._handler(request))
         except Exception as raised:
             answer = _answer_after(self._name, raised)
         _respond(request._responder, answer)
+
+    def _is_over(self, request: AsyncRequest) -> bool:
+        """A caller that has only given up its call may still commit the handler's work."""
+        if request.time_left == 0:
+            return True
+        with contextlib.suppress(Error):  # The node has forgotten the transaction, or has closed.
+            return (request.has_transaction and
+                    Outcome(_native.node_outcome(self._node, request.tid)) is Outcome.ABORTED)
+        return True
 
     def _time_out(self, task: asyncio.Task[None]) -> None:
         """The loop's clock would not show this later, because that of uvloop rounds."""

@@ -201,6 +201,15 @@ Result<void> Remote::admit(const Call& call) {
     return {};
 }
 
+Result<void> Remote::check_not_over(const Tid& tid) {
+    const std::lock_guard lock(to_.mutex.of(tid));
+    const Branch* const branch = to_.table.find_branch(tid);
+    if (branch == nullptr || (!branch->is_short() && !to_.table.is_undecided(tid)))
+        return fail(Errc::aborted, "transaction " + text_of(tid) + " has aborted");
+    if (branch->timers.has_deadline() && to_.executor.now() < branch->timers.deadline()) return {};
+    return fail(Errc::timed_out, "the deadline of transaction " + text_of(tid) + " has passed");
+}
+
 void Remote::leave(const commit::CallTag& call, EarlyVote early, Services called) {
     const OnMemoryShortage waits(OnMemoryShortage::wait);
     ShardLock lock(to_.mutex.of(call.tid));

@@ -50,6 +50,8 @@ class Remote {
     // Registers an incoming call. Its handler must not run if this fails. Errors: as make_call;
     // over_limit, unavailable (the node drains), permission (the call has the wrong key).
     Result<void> admit(const Call& call);
+    // Call it before the handler of an admitted call begins. Errors: aborted, timed_out.
+    Result<void> check_not_over(const Tid& tid);
     // The handler of an admitted call has returned. Transport::reply says when the reply may leave.
     void leave(const commit::CallTag& call, EarlyVote early,
                Services called = Services::in_this_thread);

@@ -147,6 +147,38 @@ async def test_a_handler_inherits_no_context_variable():
 
 
 @in_loop
+async def test_no_handler_begins_for_a_transaction_that_aborted_while_the_loop_was_busy():
+    begun = []
+
+    async def work(request):
+        begun.append(request.payload)
+
+    async with (open_server() as server,
+                await connect(server, work=work, ping=lambda request: None) as client):
+        transaction = client.begin()
+        calls = [client.start_call(transaction, SERVER, "work", b"late") for _ in range(20)]
+        client.call(None, SERVER, "ping")  # The node's threads have taken over from the loop.
+        transaction.abort()
+        while server.outcome(transaction.tid) is not cnb.Outcome.ABORTED:
+            client.call(None, SERVER, "ping")
+        await client.call_async(None, SERVER, "work", b"next")
+        assert begun == [b"next"]
+        for call in calls:
+            with pytest.raises(cnb.Aborted):
+                await asyncio.to_thread(call.wait)
+
+
+@in_loop
+async def test_no_plain_handler_begins_after_its_deadline():
+    begun = []
+    async with open_server() as server, await connect(server, work=begun.append) as client:
+        for _ in range(50):  # A call states its time in whole milliseconds, so these have none.
+            with pytest.raises(cnb.Error), client.begin(0.001) as transaction:
+                client.call(transaction, SERVER, "work")
+    assert not begun
+
+
+@in_loop
 async def test_a_handler_sees_a_cancelled_call_and_is_cancelled_at_its_deadline():
     seen = []
 
