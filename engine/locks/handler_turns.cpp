@@ -15,7 +15,9 @@ namespace {
 constexpr std::chrono::milliseconds kTurnCheckInterval{100};
 // A call from a thread of the program waits this long for a handler that may be its caller.
 constexpr std::chrono::milliseconds kPatienceOfUnknownCall{1000};
-constexpr size_t kTurnHistoryMax = 64;
+constexpr size_t kStalledNamesMax = 64;
+// A node cannot have more unanswered calls than this, and each deadlock takes two.
+constexpr size_t kRememberedDeadlocksMax = 65536;
 constexpr size_t kCallsBetweenSweeps = 256;
 
 constexpr const char* kCycleAtOneNode =
@@ -139,20 +141,21 @@ void HandlerTurns::abort(const Tid& tid, const std::string& why, Guard& guard) {
 HandlerTurns::Serial HandlerTurns::serial_of(const TurnHolder& handler) {
     if (!has_history_) return Serial::none;
     const std::lock_guard guard(history_mutex_);
-    const auto known = std::ranges::find(deadlocked_, handler.began_us, &Retry::began_us);
-    if (known != deadlocked_.end()) return known->serial;
+    const auto known = deadlocked_.find(handler.began_us);
+    if (known != deadlocked_.end()) return known->second;
     return std::ranges::count(stalled_names_, handler.name) != 0 ? Serial::siblings : Serial::none;
 }
 
 void HandlerTurns::note_deadlock(uint64_t began_us, Serial serial) {
     if (began_us == 0) return;
     const std::lock_guard guard(history_mutex_);
-    const auto known = std::ranges::find(deadlocked_, began_us, &Retry::began_us);
-    if (known != deadlocked_.end())
-        known->serial = std::max(known->serial, serial);
-    else
-        deadlocked_.push_back({began_us, serial});
-    if (deadlocked_.size() > kTurnHistoryMax) deadlocked_.pop_front();
+    const auto [known, is_new] = deadlocked_.emplace(began_us, serial);
+    known->second = std::max(known->second, serial);
+    if (is_new) deadlock_order_.push_back(began_us);
+    if (deadlock_order_.size() > kRememberedDeadlocksMax) {
+        deadlocked_.erase(deadlock_order_.front());
+        deadlock_order_.pop_front();
+    }
     has_history_ = true;
 }
 
@@ -160,7 +163,7 @@ void HandlerTurns::note_stall(uint64_t name) {
     const std::lock_guard guard(history_mutex_);
     if (name == 0 || std::ranges::count(stalled_names_, name) != 0) return;
     stalled_names_.push_back(name);
-    if (stalled_names_.size() > kTurnHistoryMax) stalled_names_.pop_front();
+    if (stalled_names_.size() > kStalledNamesMax) stalled_names_.pop_front();
     has_history_ = true;
 }
 

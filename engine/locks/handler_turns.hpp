@@ -22,6 +22,7 @@
 #include <mutex>
 #include <string>
 #include <string_view>
+#include <unordered_map>
 #include <vector>
 
 #include "base/shards.hpp"
@@ -72,10 +73,6 @@ class HandlerTurns {
     };
     // The handlers that wait for each other before they begin. Siblings have one caller and depth.
     enum class Serial : uint8_t { none, siblings, all };
-    struct Retry {
-        uint64_t began_us = 0;
-        Serial serial = Serial::none;
-    };
 
     void send(const Tid& tid, const TurnGroup::Sends& sends) const;
     void abort(const Tid& tid, const std::string& why, Guard& guard);
@@ -88,8 +85,10 @@ class HandlerTurns {
     Sharded<Shard> shards_;
     std::atomic<bool> has_history_ = false;
     std::mutex history_mutex_;
-    std::deque<Retry> deadlocked_;        // The last few transactions with a deadlock.
-    std::deque<uint64_t> stalled_names_;  // Handlers that seem to wait under a mutex.
+    // The transactions with a deadlock, by the time of their first attempt.
+    std::unordered_map<uint64_t, Serial> deadlocked_;
+    std::deque<uint64_t> deadlock_order_;  // The same keys, oldest deadlock first.
+    std::deque<uint64_t> stalled_names_;   // Handlers that seem to wait under a mutex.
 };
 
 // A handler, from the start of its call until end() or the destructor.

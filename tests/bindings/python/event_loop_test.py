@@ -179,6 +179,29 @@ async def test_no_plain_handler_begins_after_its_deadline():
 
 
 @in_loop
+async def test_the_retries_of_many_transactions_with_deadlocked_handlers_run_them_in_turn():
+    counter, readers = Counter("counter"), {}
+
+    async def upgrade(request):
+        await counter.lock_async(request, request.payload, "shared")
+        readers[request.payload] = readers.get(request.payload, 0) + 1
+        await asyncio.sleep(0.01)
+        await soon(lambda: readers[request.payload] >= 2)
+        await counter.lock_async(request, request.payload)
+
+    async def attempt(key, transaction):
+        async with transaction:
+            await asyncio.gather(*(client.call_async(transaction, SERVER, "upgrade", b"%d" % key)
+                                   for _ in range(2)))
+
+    async with open_server(counter) as server, await connect(server, upgrade=upgrade) as client:
+        first = [client.begin() for _ in range(100)]
+        ends = await asyncio.gather(*map(attempt, range(100), first), return_exceptions=True)
+        assert all(isinstance(end, cnb.Aborted) for end in ends)
+        await asyncio.gather(*map(attempt, range(100), map(client.retry, first)))
+
+
+@in_loop
 async def test_a_handler_sees_a_cancelled_call_and_is_cancelled_at_its_deadline():
     seen = []
 
