@@ -15,7 +15,8 @@ namespace {
 constexpr std::chrono::microseconds kSearchDelay{200};
 
 std::chrono::microseconds repeat_interval_of(const LockQueue::Waiter& waiter) {
-    return std::min(waiter.table.patience(), DeadlockDetector::kRepeatInterval);
+    constexpr std::chrono::milliseconds kShortest{10};
+    return std::clamp(waiter.table.patience(), kShortest, DeadlockDetector::kRepeatInterval);
 }
 
 }  // namespace
@@ -92,7 +93,6 @@ void DeadlockDetector::repeat() {
     const Time now = executor_.now();
     next_repeat_ = Time::max();
     for (const auto& [tid, waiting] : waiting_) {
-        schedule_repeat(waiting, now);
         if (!neighbours_of(tid).is_distributed()) continue;
         for (const TransactionAge& holder : waiting.waiter->table.holders_for(*waiting.waiter))
             due_.emplace(holder.tid, holder);
@@ -103,6 +103,8 @@ void DeadlockDetector::repeat() {
     });
     last_repeat_ = now;
     if (!lost_trails_.empty()) apply_wait_die(now);
+    const Time end = executor_.now();
+    for (const auto& [tid, waiting] : waiting_) schedule_repeat(waiting, end);
 }
 
 // --- Wait-die -----------------------------------------------------------------------------------

@@ -81,11 +81,13 @@ void EdgeChaser::visit(LockProbe& probe, const CallNeighbours& neighbours) {
 }
 
 void EdgeChaser::follow_requests(LockProbe& probe) {
+    std::set<Tid> followed;
     for (const Request& request : site_.requests_of(probe.path.back().age.tid)) {
         CNB_CHECK(request.number != 0 && request.age.tid == probe.path.back().age.tid);
         probe.path.back() = {self_, request.age, request.number};
         for (const TransactionAge& holder : request.holders) {
             CNB_CHECK(holder.tid != request.age.tid, {"transaction", holder.tid.sequence});
+            if (!followed.insert(holder.tid).second) continue;
             const auto is_holder = [&](const auto& step) { return step.age.tid == holder.tid; };
             if (is_holder(probe.path.front())) turn_back(probe, ProbeKind::confirm);
             if (std::ranges::any_of(probe.path, is_holder)) continue;

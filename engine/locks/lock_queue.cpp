@@ -27,6 +27,13 @@ ProcessLocks& locks_of_this_process() {
     return current.compare_exchange_strong(locks, fresh.get()) ? *fresh.release() : *locks;
 }
 
+using RequestsByArrival = std::map<uint64_t, const LockQueue::Waiter*>;
+
+// Returns the requests with the same keys and mode.
+RequestsByArrival& requests_like(const LockQueue::Waiter& waiter) {
+    return waiter.lock.mode == LockMode::shared ? waiter.line->shared : waiter.line->exclusive;
+}
+
 }  // namespace
 
 LockQueue::Graph& LockQueue::Graph::of_this_process() {
@@ -66,7 +73,7 @@ void LockQueue::enqueue(Waiter& waiter) {
     Line& line = lines_for(waiter.lock.keys)[waiter.lock.keys];
     waiter.line = &line;
     waiter.place = line.waiters.insert(line.waiters.end(), &waiter);
-    line.exclusive += waiter.lock.mode == LockMode::exclusive ? 1 : 0;
+    requests_like(waiter).emplace(waiter.arrival, &waiter);
     line.skipping += waiter.skips_queue ? 1 : 0;
     graph_.waiters.emplace(tid, &waiter);
     if (waiting_++ == 0) graph_.tables.insert(this);
@@ -75,9 +82,9 @@ void LockQueue::enqueue(Waiter& waiter) {
 
 void LockQueue::dismiss(Waiter& waiter, Result<void> verdict) {
     CNB_CHECK(!waiter.verdict, {"transaction", waiter.age.tid.sequence});
+    requests_like(waiter).erase(waiter.arrival);
     Line& line = *std::exchange(waiter.line, nullptr);
     line.waiters.erase(waiter.place);
-    line.exclusive -= waiter.lock.mode == LockMode::exclusive ? 1 : 0;
     line.skipping -= waiter.skips_queue ? 1 : 0;
     if (line.waiters.empty()) lines_for(waiter.lock.keys).erase(waiter.lock.keys);
     auto entry = graph_.waiters.equal_range(waiter.age.tid).first;
@@ -91,19 +98,17 @@ void LockQueue::dismiss(Waiter& waiter, Result<void> verdict) {
 
 // --- The waits-for graph ------------------------------------------------------------------------
 
+// A request waits for conflicting holders and for conflicting requests before it in the queue.
 template <class Visit>
-bool LockQueue::any_holder(const Waiter& waiter, const Visit& visit) const {
-    return granted_.any_conflict(waiter.lock, [&](const Tid& holder) {
-        return holder != waiter.age.tid && visit(owners_.at(holder).age);
-    });
-}
-
-template <class Visit>
-bool LockQueue::any_earlier_request(const Waiter& waiter, const Visit& visit) const {
+bool LockQueue::any_blocker(const Waiter& waiter, const Visit& visit) const {
     const Tid& tid = waiter.age.tid;
+    if (granted_.any_conflict(waiter.lock, [&](const Tid& holder) {
+            return holder != tid && visit(owners_.at(holder).age);
+        }))
+        return true;
     if (waiter.skips_queue) return false;
     return any_line(waiter.lock.keys, [&](const Line& line) {
-        if (waiter.lock.mode == LockMode::shared && line.exclusive == 0) return false;
+        if (waiter.lock.mode == LockMode::shared && line.exclusive.empty()) return false;
         if (line.waiters.front()->arrival >= waiter.arrival) return false;
         const std::list<Waiter*>::const_iterator after =
             &line == waiter.line ? waiter.place : line.waiters.cend();
@@ -112,7 +117,7 @@ bool LockQueue::any_earlier_request(const Waiter& waiter, const Visit& visit) co
             if (earlier.arrival > waiter.arrival || earlier.age.tid == tid ||
                 !conflict(earlier.lock.mode, waiter.lock.mode))
                 continue;
-            if (visit(earlier)) return true;
+            if (visit(earlier.age)) return true;
             // That request leads to all earlier ones, so a line has a linear number of edges.
             if (!earlier.skips_queue && earlier.lock.mode == LockMode::exclusive) break;
         }
@@ -120,30 +125,29 @@ bool LockQueue::any_earlier_request(const Waiter& waiter, const Visit& visit) co
     });
 }
 
-// A request waits for conflicting holders and for conflicting requests before it in the queue.
-template <class Visit>
-bool LockQueue::any_blocker(const Waiter& waiter, const Visit& visit) const {
-    return any_holder(waiter, visit) ||
-           any_earlier_request(waiter, [&](const Waiter& earlier) { return visit(earlier.age); });
-}
-
-// An exclusive request has all the holders of the earlier ones in its line, so a long line is not
-// walked. The transactions of earlier requests count only when they have become holders.
+// Of the requests with the same keys and mode, the last that queues waits for all that the earlier
+// ones wait for. So the latest request is visited first, and no line is walked. The transaction of
+// an earlier request counts only when it has become a holder.
 std::vector<LockQueue::Age> LockQueue::holders_for(const Waiter& waiter) const {
     std::vector<Age> holders;
-    std::vector<const Waiter*> unvisited{&waiter};
-    std::unordered_set<const Waiter*> seen;
+    RequestsByArrival unvisited{{waiter.arrival, &waiter}};
+    std::unordered_set<const RequestsByArrival*> seen{&requests_like(waiter)};
     while (!unvisited.empty()) {
-        const Waiter& request = *unvisited.back();
-        unvisited.pop_back();
-        any_holder(request, [&](const Age& holder) {
-            if (holder.tid != waiter.age.tid) holders.push_back(holder);
+        const Waiter& request = *unvisited.extract(std::prev(unvisited.end())).mapped();
+        granted_.any_conflict(request.lock, [&](const Tid& holder) {
+            if (holder != waiter.age.tid) holders.push_back(owners_.at(holder).age);
             return false;
         });
-        any_earlier_request(request, [&](const Waiter& earlier) {
-            if ((earlier.line != request.line || request.lock.mode == LockMode::shared) &&
-                seen.insert(&earlier).second)
-                unvisited.push_back(&earlier);
+        if (request.skips_queue) continue;
+        const auto add_last_earlier = [&](const RequestsByArrival& others) {
+            auto other = others.lower_bound(request.arrival);
+            if (other == others.begin() || !seen.insert(&others).second) return;
+            for (--other; other != others.begin() && other->second->skips_queue;) --other;
+            unvisited.insert(*other);
+        };
+        any_line(request.lock.keys, [&](const Line& line) {
+            add_last_earlier(line.exclusive);
+            if (request.lock.mode == LockMode::exclusive) add_last_earlier(line.shared);
             return false;
         });
     }
@@ -174,7 +178,8 @@ bool LockQueue::is_blocked(const Waiter& waiter) const {
 bool LockQueue::is_awaited(const Tid& tid) const {
     if (waiting_ == 0 || !owners_.contains(tid)) return false;
     const auto waits_for_it = [&](const Lines::value_type& line) {
-        const LockMode mode = line.second.exclusive > 0 ? LockMode::exclusive : LockMode::shared;
+        const LockMode mode =
+            line.second.exclusive.empty() ? LockMode::shared : LockMode::exclusive;
         return granted_.any_conflict({line.first, mode},
                                      [&](const Tid& holder) { return holder == tid; });
     };
@@ -276,9 +281,11 @@ void LockQueue::release(const Tid& tid) {
         Waiter& waiter = *entry++->second;
         if (&waiter.table != this) continue;
         freed.push_back(waiter.lock);
-        dismiss(waiter, fail(Errc::aborted, "transaction " + text_of(tid) +
-                                                " ended while it waited for a lock, by its "
-                                                "deadline or its owner"));
+        std::string why = "transaction " + text_of(tid) +
+                          " ended while it waited for a lock, by its deadline or its owner";
+        if (const std::vector<Age> holders = holders_for(waiter); !holders.empty())
+            why += "; it waited for transaction " + text_of(holders.front().tid);
+        dismiss(waiter, fail(Errc::aborted, std::move(why)));
     }
     grant_waiters(freed);
 }

@@ -3,7 +3,7 @@
 // and its mutex. The caller of any other method than lock() holds that mutex.
 //
 // The requests for the same keys form a *line*. Requests are granted in the order of their arrival,
-// across lines too. The cost of an arrival or a release does not grow with the length of a line.
+// across lines too. The cost of an arrival or a release hardly grows with the length of a line.
 #pragma once
 
 #include <chrono>
@@ -51,8 +51,8 @@ class LockQueue {
     };
     struct Line {
         std::list<Waiter*> waiters;  // The oldest is first. A line is never empty.
-        size_t exclusive = 0;        // So many of them want an exclusive lock,
-        size_t skipping = 0;         // and so many skip the queue.
+        size_t skipping = 0;         // So many of them skip the queue.
+        std::map<uint64_t, const Waiter*> shared, exclusive;  // The same ones, by their arrival.
     };
     struct Graph {
         static Graph& of_this_process();
@@ -113,10 +113,6 @@ class LockQueue {
     Lines& lines_for(const KeyRange& keys);
     template <class Visit>
     bool any_line(const KeyRange& keys, const Visit& visit) const;
-    template <class Visit>
-    bool any_holder(const Waiter& waiter, const Visit& visit) const;
-    template <class Visit>
-    bool any_earlier_request(const Waiter& waiter, const Visit& visit) const;
     template <class Visit>
     bool any_blocker(const Waiter& waiter, const Visit& visit) const;
     bool reaches(Waiter& from, Search& search, const Tid& goal) const;

@@ -49,9 +49,11 @@ TEST_P(AsyncLocks, ThousandsWaitWithoutThreadsAndAreGrantedInOrder) {
         must(all[count].commit());
         EXPECT_EQ(store_.data["key"], std::to_string(count));
     }
+    const Tid holder = all[20].tid();
     while (!all.empty()) all.pop_back();
     results_.await_all();
     EXPECT_EQ(code_of(results_.at(kWaiters - 1)), Errc::aborted);
+    EXPECT_TRUE(contains(results_.at(kWaiters - 1).error().message, text_of(holder)));
 }
 
 TEST_P(AsyncLocks, AWriteThatNeedNotWaitTakesEffectAtOnceBesideARange) {

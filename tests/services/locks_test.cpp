@@ -249,7 +249,7 @@ TEST_P(Locks, ADeadlineEndsAWait) {
     EXPECT_EQ(one_.table.waiting(), 0U);
 }
 
-TEST_P(Locks, ADistributedTransactionWaitsOnlyForYoungerOnes) {
+TEST_P(Locks, WithoutProbesADistributedTransactionWaitsOnlyForYoungerOnes) {
     const Tid middle = callee_->admit(1, 200).tag.tid;
     must(one_.lock(middle, "key"));
     const Result<void> refused = one_.lock(callee_->admit(2, 300).tag.tid, "key");

@@ -130,11 +130,15 @@ def error_of(code: str, message: str, lsn: int | None, offset: int, length: int)
 def error_within(raised: BaseException) -> Error | None:
     """Returns the Error that an exception stands for. A TaskGroup wraps those of its tasks.
 
-    The first one counts, because the others may follow from it. But it must hide neither a
-    ProgramError nor an exception of another kind."""
+    The first one counts, because the others may follow from it. But it must not hide one that
+    forbids a retry, nor an exception of another kind."""
     if not isinstance(raised, BaseExceptionGroup):
         return raised if isinstance(raised, Error) else None
     errors = [error_within(one) for one in raised.exceptions]
     if None in errors:
         return None
-    return next((error for error in errors if isinstance(error, ProgramError)), errors[0])
+    for error in errors:
+        if isinstance(error, (ProgramError, Undecided)) or (isinstance(error, Aborted)
+                                                            and not error.can_retry_help):
+            return error
+    return errors[0]

@@ -4,7 +4,7 @@
 // Deadlocks. All lock tables of a process share one waits-for graph. A request that closes a cycle
 // in it aborts the youngest transaction of the cycle at once. Nodes find a cycle through several
 // processes with probes, and abort its youngest too. If a holder is in doubt, or its waits cannot
-// be followed, a younger transaction that spans nodes aborts after the table's `patience`
+// be followed, a younger transaction that spans nodes aborts soon after the table's `patience`
 // (wait-die). Cycles through other locks, such as PostgreSQL's, end at a deadline.
 //
 // Handlers. Those of one transaction's calls run at once. A handler that asks for a lock waits

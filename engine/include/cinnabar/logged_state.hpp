@@ -86,8 +86,9 @@ class LoggedState : public Service {
     Result<void> write(const Tid& tid, const KeyRange& keys, Fields record);
     // The same without a thread, as lock_async(). After `cancelled` nothing was written, and the
     // transaction can go on. Wait for `done` before a commit, or before another write of the keys.
-    // A commit aborts while a write or a request for an exclusive lock is waiting. So does a read
-    // of the keys of a waiting write. With the lock and log space, it writes within the call.
+    // A commit aborts while a write or a request for an exclusive lock is waiting. A read of the
+    // keys of a waiting write dooms the transaction. With the lock and log space, it writes within
+    // the call.
     Result<PendingWait> write_async(const Tid& tid, const KeyRange& keys, Fields record,
                                     std::function<void(Result<void>)> done);
 

@@ -96,7 +96,7 @@ def test_a_cycle_through_a_full_window_of_calls_ends(client):
         await lock(client, younger, "2 key")
         others = [client.begin() for _ in range(256)]
         waits = [lock(client, one, "2 key") for one in (*others, older)]
-        with pytest.raises(cnb.Aborted, match="deadlock"):
+        with pytest.raises(cnb.Aborted, match="cannot be followed"):
             await lock(client, younger, "1 key")
         for one in *others, younger:
             one.abort()

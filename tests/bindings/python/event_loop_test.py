@@ -113,7 +113,8 @@ async def test_an_async_handler_runs_in_the_loop_and_reports_errors():
 @in_loop
 async def test_task_groups_keep_retries_and_program_errors():
     lost = cnb.Aborted("lost")
-    failures = [[lost, lost], [lost, cnb.ProgramError(7)], [lost, KeyError()]]
+    failures = [[lost, lost], [lost, cnb.ProgramError(7)], [lost, KeyError()],
+                [lost, cnb.Undecided("of another transaction")]]
 
     async def throw(error):
         raise error
@@ -128,7 +129,7 @@ async def test_task_groups_keep_retries_and_program_errors():
             group.create_task(client.call_async(tid, SERVER, "work"))
 
     async with open_server() as server, await connect(server, work=work) as client:
-        for code in "program", "failed":
+        for code in "program", "failed", "undecided":
             with pytest.raises(ExceptionGroup) as raised:
                 await client.run_transaction_async(body)
             assert raised.value.exceptions[0].code == code
