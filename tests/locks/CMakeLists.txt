@@ -1,1 +1,2 @@
-cinnabar_test(locks SOURCES deadlock_simulation_test.cpp handler_turns_test.cpp LIBRARIES locks)
+cinnabar_test(locks SOURCES deadlock_simulation_test.cpp edge_chaser_test.cpp handler_turns_test.cpp
+              LIBRARIES locks)

@@ -1,6 +1,7 @@
 """Transactions that wait for each other's locks, at servers in other processes."""
 import asyncio
 import contextlib
+import re
 import subprocess
 import sys
 
@@ -61,7 +62,8 @@ def test_the_youngest_of_a_cycle_aborts_and_its_error_names_the_others(client):
         waits = [lock(client, member, routes[index - 1]) for index, member in enumerate(members)]
         with pytest.raises(cnb.Aborted, match="youngest in a deadlock") as raised:
             await waits.pop()
-        assert all(str(member.tid) in str(raised.value) for member in members)
+        named = re.findall(r"for (?:the older transaction )?\S+\.(\d+)", str(raised.value))
+        assert sorted(map(int, named)) == [member.tid.sequence for member in members]
         members.pop().abort()
         for member, wait in zip(members, waits, strict=True):
             await wait
