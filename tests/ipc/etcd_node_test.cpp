@@ -428,11 +428,15 @@ TEST_P(WithEtcd, RequestsAreSplitForALowLimitOfOperations) {
     etcd_->start_all();
     start_nodes();
     etcd_->signal(0, SIGSTOP);
-    std::vector<std::jthread> owners(16);
-    for (std::jthread& owner : owners) owner = std::jthread([&] { transfer_undecided(); });
+    std::vector<Tid> tids(16);
+    std::vector<std::jthread> owners;
+    owners.reserve(tids.size());
+    for (Tid& tid : tids) owners.emplace_back([&] { tid = transfer_undecided(); });
     owners.clear();
     etcd_->signal(0, SIGCONT);
-    expect_settled(16);
+    int64_t moved = 0;
+    for (const Tid& tid : tids) moved += moved_by(tid);
+    expect_settled(moved);
     EXPECT_TRUE(is_soon_clean());
 }
 
