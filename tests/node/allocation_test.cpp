@@ -1,6 +1,6 @@
 // Each allocation of a transaction fails in turn, and its participant goes on where it can.
-#include "fixture.hpp"
 #include "log/failing_new.hpp"
+#include "node/fixture.hpp"
 
 namespace cinnabar::node_test {
 namespace {
