@@ -41,6 +41,11 @@ set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
 include(tools/cmake/dependencies.cmake)
 if(PROJECT_IS_TOP_LEVEL)
+    # g++ then collects its garbage from a heap of 1 GiB on, instead of 256 MiB.
+    if(CMAKE_UNITY_BUILD AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+        set(rare_collection --param=ggc-min-heapsize=524288)
+        add_compile_options($<$<COMPILE_LANGUAGE:CXX>:${rare_collection}>)
+    endif()
     include(tools/cmake/ccache.cmake)
 endif()
 

@@ -13,7 +13,9 @@ execute_process(COMMAND ${CINNABAR_CCACHE} ${CMAKE_CXX_COMPILER} -c ccache_probe
 if(ccache_failed)
     message(NOTICE "-- Building without ccache: ${ccache_message}")
 else()
-    set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${cinnabar_SOURCE_DIR} ${CINNABAR_CCACHE})
+    # The setting of g++'s garbage collector does not change the object.
+    set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${cinnabar_SOURCE_DIR}
+        CCACHE_IGNOREOPTIONS=${rare_collection} ${CINNABAR_CCACHE})
     if(CINNABAR_WERROR)
         list(PREPEND CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_CURRENT_LIST_DIR}/fail_on_warnings)
     endif()
