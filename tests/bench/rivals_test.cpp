@@ -7,7 +7,7 @@
 #include <cstring>
 #include <filesystem>
 #include <fstream>
-#include <iterator>
+#include <sstream>
 
 #include "rivals/engine.hpp"
 #include "rivals/floor_copies.hpp"
@@ -74,7 +74,7 @@ class Rivals : public testing::TestWithParam<EngineInfo> {
     void damage(uint64_t index) {
         const Bytes record = records_.at(0, index);
         std::ifstream in(path_, std::ios::binary);
-        const std::string file{std::istreambuf_iterator<char>(in), {}};
+        const std::string file = (std::ostringstream() << in.rdbuf()).str();
         const std::string_view wanted(reinterpret_cast<const char*>(record.data()), record.size());
         const size_t at = file.find(wanted);
         ASSERT_NE(at, std::string::npos) << "the record is not in the file";
@@ -197,7 +197,7 @@ TEST(Floor, PadsWithZerosAndKeepsToItsFrame) {
         for (uint64_t made = 0; made < 2;)  // on a busy machine one run may come to one
             made += engine->run(0, {100'000, false}, Clock::calibrated(), unused).work.records;
         std::ifstream in(path, std::ios::binary);
-        std::string file{std::istreambuf_iterator<char>(in), {}};
+        std::string file = (std::ostringstream() << in.rdbuf()).str();
         const size_t frame = (32 + bytes + 63) / 64 * 64;
         EXPECT_EQ(std::memcmp(file.data() + 32, records.at(0, 0).data(), bytes), 0) << bytes;
         const std::string_view fill = std::string_view(file).substr(32 + bytes, frame - 32 - bytes);

@@ -1,9 +1,14 @@
 """Each test has an empty folder. CINNABAR_BUILD names the build; its program is in PATH."""
+import asyncio.constants
 import os
 import pathlib
 import tempfile
 
 import pytest
+
+# In its debug mode, asyncio records a traceback for each future and callback. That would take most
+# of the tests' time.
+asyncio.constants.DEBUG_STACK_DEPTH = 1
 
 
 @pytest.fixture(autouse=True)

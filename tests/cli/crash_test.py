@@ -133,7 +133,8 @@ class CrashLog(ProgramTest):
         """It tells what was found until then. A terminal signals its processes too."""
         for by, everybody in ((signal.SIGINT, True), (signal.SIGTERM, False),
                               (signal.SIGHUP, False)):
-            out, _ = self.interrupted(by, 60, "--json", everybody=everybody, runs=2)
+            out, _ = self.interrupted(by, 60, "--json", "--images", "5", everybody=everybody,
+                                      runs=2)
             done = json.loads(out)
             self.assertIs(done["interrupted"], True)
             self.assertGreater(done["images"], 1000)

@@ -85,7 +85,10 @@ Log Disk::open() {
         CNB_CHECK(core_.use_count() == 1);  // the Log of the last life is gone
         pool_.emplace(core_->take_pool());
     }
-    core_ = std::make_shared<SimCore>(std::move(*pool_), segments_, std::exchange(left_, {}));
+    core_ = std::make_shared<SimCore>(std::move(*pool_), segments_,
+                                      is_wiped_ && left_.empty() ? blank_ : left_);
+    is_wiped_ = false;
+    left_ = Copy();
     return LogCore::as_log(core_);
 }
 
@@ -103,7 +106,8 @@ Disk::Copy Disk::copy(std::mt19937_64& random) const {
 
 void Disk::wipe(size_t segments) {
     segments_ = segments;
-    left_ = blank_;
+    is_wiped_ = true;
+    left_ = Copy();
 }
 
 }  // namespace cinnabar::cluster

@@ -42,6 +42,7 @@ class Disk {
   private:
     const std::filesystem::path file_;
     size_t segments_ = kSegmentsMax;
+    bool is_wiped_ = false;
     std::vector<std::byte> blank_;    // what the log's part held at first
     std::vector<std::byte> left_;     // by the last crash; empty: nothing to restore
     std::optional<pool::Pool> pool_;  // while no log is open

@@ -14,6 +14,7 @@
 
 #include "bindings/postgres/server.hpp"
 #include "cinnabar/postgres.hpp"
+#include "test_program.hpp"
 
 namespace cinnabar::postgres_test {
 
@@ -169,7 +170,8 @@ class Postgres : public testing::Test {
   protected:
     void SetUp() override {
         if (!Server::is_installed()) GTEST_SKIP() << "the package postgresql is not installed";
-        server = std::make_unique<Server>();
+        server = std::make_unique<Server>(std::vector<std::string>(),
+                                          in_build_tree("tests/bindings/postgres/cluster"));
         server->sql("CREATE TABLE items (name text PRIMARY KEY)");
         settings = {server->connection(), folder.path() / "pool"};
     }

@@ -98,10 +98,15 @@ bool Server::is_installed() {
     return std::filesystem::exists(INITDB);
 }
 
-void Server::run_tool(std::vector<std::string> command) const {
+void Server::give_folder_to_server() const {
     const std::filesystem::path& folder = folder_.path();
     if (::geteuid() == 0 && ::chown(folder.c_str(), kNobody, kNobody) != 0)
         throw std::runtime_error("cannot give " + folder.string() + " to the user nobody");
+}
+
+void Server::run_tool(std::vector<std::string> command) const {
+    const std::filesystem::path& folder = folder_.path();
+    give_folder_to_server();
     command[0] = std::filesystem::canonical(INITDB).parent_path() / command[0];
     if (reap(spawn({command, folder / "log", SIGTERM, true, "", folder})) != 0)
         throw std::runtime_error(command[0] + " failed: " + content_of(folder / "log"));
@@ -110,6 +115,30 @@ void Server::run_tool(std::vector<std::string> command) const {
 void Server::create_cluster() const {
     run_tool({"initdb", "--pgdata=data", "--username=admin", "--auth=trust", "--encoding=UTF8",
               "--no-locale", "--no-sync"});
+}
+
+// Another version of the server, or another user, needs its own archive.
+void Server::create_cluster_through(std::string archive) const {
+    const auto version = std::filesystem::last_write_time(INITDB).time_since_epoch().count();
+    archive += std::to_string(version) + "-" + std::to_string(::geteuid()) + ".tar";
+    const std::filesystem::path& folder = folder_.path();
+    const auto tar = [&](const char* mode, const std::string& file) {
+        if (reap(spawn({{"/bin/tar", mode, file, "data"},
+                        folder / "tar.log",
+                        SIGKILL,
+                        false,
+                        "",
+                        folder})) != 0)
+            throw std::runtime_error(content_of(folder / "tar.log"));
+    };
+    if (std::filesystem::exists(archive)) {
+        give_folder_to_server();
+        return tar("-xf", archive);
+    }
+    create_cluster();
+    const std::string unfinished = archive + std::to_string(::getpid());
+    tar("-cf", unfinished);
+    std::filesystem::rename(unfinished, archive);
 }
 
 Server::Server(const Server* primary) {
@@ -174,8 +203,8 @@ std::string Server::connection_with(const Server& other) const {
            other.folder_.path().string() + "'";
 }
 
-Server::Server(const std::vector<std::string>& settings) {
-    create_cluster();
+Server::Server(const std::vector<std::string>& settings, const std::string& archive) {
+    archive.empty() ? create_cluster() : create_cluster_through(archive);
     start(settings);
     Client admin(connection("admin", "postgres"));
     admin.sql("CREATE ROLE app LOGIN");

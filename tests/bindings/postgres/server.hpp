@@ -61,7 +61,9 @@ class Server {
   public:
     static bool is_installed();
 
-    explicit Server(const std::vector<std::string>& settings = {});
+    // The first server with an `archive` stores its new cluster there, and later ones unpack it.
+    // That is faster than initdb, but they all have the same system identifier.
+    explicit Server(const std::vector<std::string>& settings = {}, const std::string& archive = "");
     // A standby, as after follow().
     explicit Server(const Server* primary);
     ~Server();
@@ -97,6 +99,8 @@ class Server {
 
   private:
     void create_cluster() const;
+    void create_cluster_through(std::string archive) const;
+    void give_folder_to_server() const;
 
     Folder folder_;
     pid_t postmaster_ = 0;

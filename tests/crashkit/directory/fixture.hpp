@@ -8,8 +8,8 @@
 #include <algorithm>
 #include <filesystem>
 #include <fstream>
-#include <iterator>
 #include <set>
+#include <sstream>
 #include <stdexcept>
 #include <string>
 
@@ -29,7 +29,7 @@ T must(T result) {
 
 inline std::string content_of(const fs::path& path) {
     std::ifstream file(path, std::ios::binary);
-    return {std::istreambuf_iterator<char>(file), std::istreambuf_iterator<char>()};
+    return (std::ostringstream() << file.rdbuf()).str();
 }
 
 inline int open_file(const char* path, int flags = 0) {

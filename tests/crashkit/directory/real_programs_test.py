@@ -1,7 +1,8 @@
 """cinnabar crash run --dir on Debian's SQLite, LevelDB, git and LMDB, and on a static program.
 
 With CINNABAR_TEST_FULL all options are the defaults. Otherwise a search that must find nothing is
-shortened. Each test prints the time of its verdict.
+shortened, and one with many violations explains only the first. Each test prints the time of its
+verdict.
 """
 import os
 import sys
@@ -11,6 +12,7 @@ import unittest
 from directory_run import CHECK_REPLACED, FULL, OK, PYTHON, VIOLATION, DirectoryRun
 
 STORES, STATIC_WRITER = os.environ["STORES"], os.environ["STATIC_WRITER"]
+FIRST_VIOLATIONS = () if FULL else ("--violations", "2", "--fixes", "0")
 
 CHECK_SQLITE = """f() { n=$(wc -l); said=$(sqlite3 "$1/db" "pragma integrity_check;
     select count(*) >= $n from t" 2>&1 | tr '\\n' ' ')
@@ -60,7 +62,7 @@ class RealPrograms(DirectoryRun):
     def test_leveldb_loses_puts_before_a_synced_one(self):
         self.shell(f"{STORES} leveldb create - db")
         self.verdict(VIOLATION, [STORES, "leveldb", "write", "-", "db"],
-                     f"{STORES} leveldb check -")
+                     f"{STORES} leveldb check -", *FIRST_VIOLATIONS)
         violations = self.report()["violations"]
         self.assertTrue(any("the synced put survives" in one["what"] and ".log'" in one["lost"]
                             for one in violations), violations)
@@ -71,7 +73,8 @@ class RealPrograms(DirectoryRun):
                    f"echo 2 > db/a; {git} add a")
         environment = {**os.environ, "GIT_CONFIG_GLOBAL": os.devnull}
         self.verdict(VIOLATION, f"{git} commit -qm two",
-                     'f() { git -C "$1" fsck --no-dangling || exit 1; }; f', env=environment)
+                     'f() { git -C "$1" fsck --no-dangling || exit 1; }; f', *FIRST_VIOLATIONS,
+                     env=environment)
         self.assertTrue(any("'.git/objects/" in one["lost"] for one in self.report()["violations"]),
                         self.report())
 
