@@ -32,8 +32,21 @@ void DeadlockDetector::receive(NodeId from, LockProbe probe) {
 void DeadlockDetector::on_wait(LockQueue::Waiter& waiter) {
     const Waiting waiting{&waiter, draw_number(), executor_.now()};
     waiting_.emplace(waiter.age.tid, waiting);
-    for (const TransactionAge& holder : waiter.table.holders_for(waiter)) search_again(holder);
+    for (const TransactionAge& holder : waiter.table.holders_for(waiter)) on_new_holder(holder);
+    if (neighbours_of(waiter.age.tid).is_awaited) LockQueue::prefer(waiter);
     schedule_repeat(waiting, waiting.since);
+}
+
+void DeadlockDetector::on_new_holder(const TransactionAge& holder) {
+    on_awaited(holder.tid);
+    search_again(holder);
+}
+
+void DeadlockDetector::on_awaited(const Tid& tid) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
+    host_.note_awaited(tid);
+    for (auto [entry, last] = waiting_.equal_range(tid); entry != last; ++entry)
+        LockQueue::prefer(*entry->second.waiter);
 }
 
 void DeadlockDetector::on_verdict(LockQueue::Waiter& waiter) {

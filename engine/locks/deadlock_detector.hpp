@@ -29,6 +29,8 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
     class Host {
       public:
         virtual CallNeighbours neighbours_of(const Tid& tid) = 0;
+        // Sets CallNeighbours::is_awaited, here and at the nodes that the transaction calls later.
+        virtual void note_awaited(const Tid& tid) = 0;
         // As EdgeChaser::Site::send.
         virtual bool send_probe(NodeId to, const LockProbe& probe) = 0;
         // Other nodes cannot guess the result. It may be 0 if they trust each other.
@@ -58,13 +60,14 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
     // As LockQueue::Observer.
     void on_wait(LockQueue::Waiter& waiter) override;
     void on_verdict(LockQueue::Waiter& waiter) override;
-    void on_new_holder(const TransactionAge& holder) override { search_again(holder); }
+    void on_new_holder(const TransactionAge& holder) override;
 
     // As EdgeChaser::Site.
     CallNeighbours neighbours_of(const Tid& tid) override { return host_.neighbours_of(tid); }
     std::vector<EdgeChaser::Request> requests_of(const Tid& tid) override;
     bool send(NodeId to, const LockProbe& probe) override { return host_.send_probe(to, probe); }
     void abort(const Tid& tid, uint64_t request, const std::string& why) override;
+    void on_awaited(const Tid& tid) override;
     void search_again(const TransactionAge& holder) override;
     void on_lost(const Tid& holder, const Tid& lost, const TransactionAge& oldest) override;
 

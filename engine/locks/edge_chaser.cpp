@@ -70,6 +70,7 @@ void EdgeChaser::visit(LockProbe& probe, const CallNeighbours& neighbours) {
     using State = CallNeighbours::State;
     if (neighbours.state == State::unknown || neighbours.state == State::ended) return;
     if (!note_first_visit(probe)) return;
+    if (probe.path.size() > 1) site_.on_awaited(probe.path.back().age.tid);
     if (probe.path.size() >= LockProbe::kStepsMax) return turn_back(probe, ProbeKind::lost);
     bool is_followed = neighbours.state == State::active;
     for (const NodeId caller : neighbours.callers)

@@ -38,6 +38,8 @@ class EdgeChaser {
         // Returns false if there is no session, or the node does not understand probes.
         virtual bool send(NodeId to, const LockProbe& probe) = 0;
         virtual void abort(const Tid& tid, uint64_t request, const std::string& why) = 0;
+        // A search has reached the transaction, so another one waits for it.
+        virtual void on_awaited(const Tid& tid) = 0;
         // A search has come back. Its path may have hidden another cycle through the holder.
         virtual void search_again(const TransactionAge& holder) = 0;
         // The holder waits for `lost`, or is that one. `oldest` is the oldest on the way there.

@@ -11,6 +11,8 @@ namespace cinnabar {
 
 namespace {
 
+constexpr int kTimesPassedMax = 8;
+
 struct ProcessLocks {
     const uint32_t process = begin_life();
     std::mutex mutex;
@@ -80,11 +82,17 @@ void LockQueue::enqueue(Waiter& waiter) {
     if (waiter.observer != nullptr) waiter.observer->on_wait(waiter);
 }
 
+void LockQueue::prefer(Waiter& waiter) {
+    if (waiter.lock.mode == LockMode::exclusive)
+        waiter.line->preferred.emplace(waiter.arrival, &waiter);
+}
+
 void LockQueue::dismiss(Waiter& waiter, Result<void> verdict) {
     CNB_CHECK(!waiter.verdict, {"transaction", waiter.age.tid.sequence});
     requests_like(waiter).erase(waiter.arrival);
     Line& line = *std::exchange(waiter.line, nullptr);
     line.waiters.erase(waiter.place);
+    line.preferred.erase(waiter.arrival);
     line.skipping -= waiter.skips_queue ? 1 : 0;
     if (line.waiters.empty()) lines_for(waiter.lock.keys).erase(waiter.lock.keys);
     auto entry = graph_.waiters.equal_range(waiter.age.tid).first;
@@ -246,10 +254,25 @@ void LockQueue::grant_in(const Line& line) {
         if (is_blocked(waiter)) {
             is_closed |= waiter.lock.mode == LockMode::exclusive;
         } else {
-            dismiss(waiter, {});
-            grant(waiter.age, waiter.lock);
+            Waiter& chosen = choose_for_turn_of(waiter);
+            dismiss(chosen, {});
+            grant(chosen.age, chosen.lock);
+            if (&chosen != &waiter) return;
         }
     }
+}
+
+// A transaction with several requests does not pass, so that they are granted in their order.
+LockQueue::Waiter& LockQueue::choose_for_turn_of(Waiter& next) const {
+    if (next.line->preferred.empty() || next.skips_queue || next.times_passed == kTimesPassedMax)
+        return next;
+    Waiter& preferred = *next.line->preferred.begin()->second;
+    const Tid& tid = preferred.age.tid;
+    if (graph_.waiters.count(tid) > 1 ||
+        granted_.any_conflict(preferred.lock, [&](const Tid& holder) { return holder != tid; }))
+        return next;
+    ++next.times_passed;
+    return preferred;
 }
 
 void LockQueue::abort(Waiter& victim, const std::string& why) {

@@ -4,6 +4,10 @@
 //
 // The requests for the same keys form a *line*. Requests are granted in the order of their arrival,
 // across lines too. The cost of an arrival or a release hardly grows with the length of a line.
+//
+// One exception keeps chains of waits short, as in contention-aware scheduling (Tian and others,
+// 2018): a freed lock goes first to a transaction that others wait for. Each request lets only a
+// few others pass like that.
 #pragma once
 
 #include <chrono>
@@ -45,6 +49,7 @@ class LockQueue {
 
         bool skips_queue = false;
         uint64_t arrival = 0;
+        int times_passed = 0;
         Line* line = nullptr;  // Null until it is in the queue.
         std::list<Waiter*>::iterator place = {};
         bool may_be_in_cycle = false;  // Otherwise the graph need not be searched.
@@ -53,6 +58,7 @@ class LockQueue {
         std::list<Waiter*> waiters;  // The oldest is first. A line is never empty.
         size_t skipping = 0;         // So many of them skip the queue.
         std::map<uint64_t, const Waiter*> shared, exclusive;  // The same ones, by their arrival.
+        std::map<uint64_t, Waiter*> preferred;
     };
     struct Graph {
         static Graph& of_this_process();
@@ -76,6 +82,8 @@ class LockQueue {
     // Returns the other transactions whose locks block the request, or a request before it that it
     // must wait for. It is granted only after all of them have ended, unless a request leaves.
     std::vector<Age> holders_for(const Waiter& waiter) const;
+    // Another transaction waits for that of this request. It grants nothing.
+    static void prefer(Waiter& waiter);
     // Ends the request as the victim of a deadlock.
     void abort(Waiter& victim, const std::string& why);
     // Ends the request with this error.
@@ -120,6 +128,7 @@ class LockQueue {
     bool is_awaited(const Tid& tid) const;
     void grant_waiters(std::span<const Lock> freed);
     void grant_in(const Line& line);
+    Waiter& choose_for_turn_of(Waiter& next) const;
     void dismiss(Waiter& waiter, Result<void> verdict);
 
     const std::chrono::milliseconds patience_;

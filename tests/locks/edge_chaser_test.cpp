@@ -23,6 +23,7 @@ struct ScriptedSite final : EdgeChaser::Site {
         return true;
     }
     void abort(const Tid&, uint64_t, const std::string& why) override { error = why; }
+    void on_awaited(const Tid&) override {}
     void search_again(const TransactionAge&) override { ++further_searches; }
     void on_lost(const Tid&, const Tid&, const TransactionAge&) override { ADD_FAILURE(); }
 

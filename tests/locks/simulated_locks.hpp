@@ -111,6 +111,9 @@ class Cluster {
         CallNeighbours neighbours_of(const Tid& tid) override {
             return branches.contains(tid) ? branches.at(tid) : CallNeighbours();
         }
+        void note_awaited(const Tid& tid) override {
+            if (branches.contains(tid)) branches.at(tid).is_awaited = true;
+        }
         bool send_probe(NodeId to, const LockProbe& probe) override {
             return cluster.send(id, to.value, probe);
         }
