@@ -30,7 +30,8 @@ void DeadlockDetector::receive(NodeId from, LockProbe probe) {
 // --- The requests -------------------------------------------------------------------------------
 
 void DeadlockDetector::on_wait(LockQueue::Waiter& waiter) {
-    const Waiting waiting{&waiter, draw_number(), executor_.now()};
+    const Waiting waiting{&waiter, draw_number(), executor_.now(),
+                          waiter.blocks_thread && executor_.is_in_loop()};
     waiting_.emplace(waiter.age.tid, waiting);
     for (const TransactionAge& holder : waiter.table.holders_for(waiter)) on_new_holder(holder);
     if (neighbours_of(waiter.age.tid).is_awaited) LockQueue::prefer(waiter);
@@ -115,7 +116,7 @@ void DeadlockDetector::repeat() {
         return waiting_.empty() || trail.second.last_report < last_repeat_;
     });
     last_repeat_ = now;
-    if (!lost_trails_.empty()) apply_wait_die(now);
+    apply_wait_die(now);
     const Time end = executor_.now();
     for (const auto& [tid, waiting] : waiting_) schedule_repeat(waiting, end);
 }
@@ -140,21 +141,27 @@ void DeadlockDetector::apply_wait_die(Time now) {
 }
 
 std::optional<std::string> DeadlockDetector::reason_to_die(const Waiting& waiting, Time now) {
+    if (lost_trails_.empty() && !waiting.blocks_loop) return {};
     const LockQueue::Waiter& waiter = *waiting.waiter;
     const auto waited = std::chrono::floor<std::chrono::milliseconds>(now - waiting.since);
     if (waited < waiter.table.patience() || !neighbours_of(waiter.age.tid).is_distributed())
         return {};
-    for (const TransactionAge& holder : waiter.table.holders_for(waiter))
+    const auto waited_for = [](const TransactionAge& older) {
+        return "it spans nodes and waited for a lock of the older transaction " +
+               text_of(older.tid) + ", which may be a deadlock: ";
+    };
+    for (const TransactionAge& holder : waiter.table.holders_for(waiter)) {
+        if (waiting.blocks_loop && waiter.age.may_be_younger_than(holder))
+            return waited_for(holder) + "the wait blocks an event loop";
         for (auto entry = lost_trails_.lower_bound({holder.tid, {}});
              entry != lost_trails_.end() && entry->first.first == holder.tid; ++entry) {
             const LostTrail& trail = entry->second;
             if (trail.last_report - trail.first_report >= repeat_interval_of(waiter) / 2 &&
                 waiter.age.may_be_younger_than(trail.oldest))
-                return "it spans nodes and waited for a lock of the older transaction " +
-                       text_of(trail.oldest.tid) + ", which may be a deadlock: transaction " +
-                       text_of(entry->first.second) +
+                return waited_for(trail.oldest) + "transaction " + text_of(entry->first.second) +
                        " is in doubt, or its waits cannot be followed";
         }
+    }
     return {};
 }
 

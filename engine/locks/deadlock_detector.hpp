@@ -6,7 +6,8 @@
 //
 // If searches keep losing the trail of one transaction, wait-die decides: a distributed transaction
 // aborts after its table's patience, unless it is the oldest on that trail. A single report is not
-// enough, because the transaction may just have ended.
+// enough, because the transaction may just have ended. Wait-die also decides for a request that
+// blocks the program's event loop, because any holder may need that loop.
 //
 // LockQueue::lock() guards all state, and is held during every call of the Host.
 #pragma once
@@ -51,6 +52,7 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
         LockQueue::Waiter* waiter;
         uint64_t number;
         Time since;
+        bool blocks_loop;
     };
     struct LostTrail {
         TransactionAge oldest;

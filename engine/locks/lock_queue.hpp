@@ -46,6 +46,7 @@ class LockQueue {
         Observer* observer;                        // It may be null.
         std::function<void()> wake;                // It is called under the mutex.
         std::optional<Result<void>> verdict = {};  // Set when it leaves the queue.
+        bool blocks_thread = false;
 
         bool skips_queue = false;
         uint64_t arrival = 0;
