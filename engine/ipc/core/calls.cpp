@@ -12,11 +12,6 @@ namespace {
 
 using ArrivalKind = Calls::Arrival::Kind;
 
-// A caller that has left the link full for so long has stopped reading.
-constexpr std::chrono::milliseconds kStallTime{50};
-// For a caller that reads, handlers that have already begun may exceed the limit by this factor.
-constexpr uint64_t kReplyLimitsMax = 4;
-
 Calls::Arrival without_data(CallPart head, Result<std::string> data) {
     head.data = {};
     return {data ? ArrivalKind::whole : ArrivalKind::refused, head, std::move(data)};
@@ -142,22 +137,12 @@ void Calls::cancel_call(uint64_t id) {
 
 // --- Payloads of several parts ------------------------------------------------------------------
 
-Result<void> Calls::accept_reply(uint64_t bytes, std::chrono::nanoseconds link_is_full_for) {
-    const uint64_t limits = link_is_full_for >= kStallTime ? 1 : kReplyLimitsMax;
-    if (reply_bytes_ > 0 && reply_bytes_ + bytes > limits * kReplyBytesMax)
-        return fail(
-            Errc::over_limit,
-            "node " + text_of(self_) + " holds " + std::to_string(reply_bytes_ >> 20) +
-                " MiB of replies that the caller has not read: have fewer large calls in flight");
-    reply_bytes_ += bytes;
-    return {};
-}
-
 void Calls::queue(const CallPart& head, std::string data, uint64_t request_bytes) {
     CNB_CHECK(data.size() > kPartBytesMax, {"bytes", data.size()});
     Payload& payload = queued_.emplace_back(head, std::move(data));
     payload.fields.size = payload.data.size();
     payload.request_bytes = request_bytes;
+    if (head.kind == CallPart::Kind::response) reply_bytes_ += payload.data.size();
 }
 
 bool Calls::has_unsent_request(uint64_t id) const {

@@ -5,7 +5,6 @@
 // part whenever the link has room, so no thread waits for a peer that does not read.
 #pragma once
 
-#include <chrono>
 #include <list>
 #include <map>
 #include <optional>
@@ -20,8 +19,8 @@ namespace cinnabar::ipc {
 
 class Calls {
   public:
-    // For a caller that has stopped reading. Above half of it, no further handler should begin.
-    static constexpr uint64_t kReplyBytesMax = uint64_t{256} << 20;
+    // While more than this waits for the link, no further handler should begin.
+    static constexpr uint64_t kManyReplyBytes = uint64_t{128} << 20;
 
     struct Arrival {
         enum class Kind : uint8_t {
@@ -59,9 +58,7 @@ class Calls {
     void end_request(uint64_t request_bytes) { incoming_window_.remove(request_bytes); }
     // For bytes that end_request() has left in the window.
     void free_request_bytes(uint64_t bytes) { incoming_window_.remove_bytes(bytes); }
-    // A reply of several parts must be accepted before it is queued. Errors: over_limit.
-    Result<void> accept_reply(uint64_t bytes, std::chrono::nanoseconds link_is_full_for);
-    bool has_many_replies() const { return reply_bytes_ > kReplyBytesMax / 2; }
+    bool has_many_replies() const { return reply_bytes_ > kManyReplyBytes; }
 
     // --- Payloads of several parts ---
 
@@ -103,7 +100,7 @@ class Calls {
 
     std::list<Payload> queued_;
     std::list<Payload> sending_;  // It has the payload of the last part, if that is still valid.
-    uint64_t reply_bytes_ = 0;    // Of the accepted replies that are still held.
+    uint64_t reply_bytes_ = 0;    // Of the replies that are still held.
 };
 
 }  // namespace cinnabar::ipc

@@ -37,10 +37,8 @@ struct End {
         auto [id, request_bytes, reply] = std::move(running.at(index));
         running.erase(running.begin() + static_cast<ptrdiff_t>(index));
         const Result<std::string> result = reply;
-        if (reply.size() > kPartBytesMax) {
-            ASSERT_TRUE(calls.accept_reply(reply.size(), {}));
+        if (reply.size() > kPartBytesMax)
             return calls.queue(ipc::short_response(id, result), reply, request_bytes);
-        }
         calls.end_request(request_bytes);
         send(ipc::short_response(id, result));
     }
@@ -114,19 +112,19 @@ TEST(CoreCalls, EveryCallGetsItsOwnReplyWhateverIsDelayed) {
     }
 }
 
-TEST(CoreCalls, RepliesAreLimitedSoonerForACallerThatReadsNothing) {
-    constexpr uint64_t kReplyBytes = 64 << 20;
-    const auto accepted_bytes = [](milliseconds link_is_full_for) {
-        Calls calls({1}, kReplyBytes);
-        uint64_t bytes = 0;
-        while (calls.accept_reply(kReplyBytes, link_is_full_for)) {
-            bytes += kReplyBytes;
-            EXPECT_EQ(calls.has_many_replies(), bytes > 128U << 20);
-        }
-        return bytes;
-    };
-    EXPECT_EQ(accepted_bytes(milliseconds(100)), 256U << 20);
-    EXPECT_EQ(accepted_bytes(milliseconds(1)), 1024U << 20);
+TEST(CoreCalls, RepliesThatWaitForTheLinkHoldHandlersBack) {
+    constexpr uint64_t kReplyBytes = 48 << 20;
+    Calls calls({1}, kReplyBytes);
+    for (uint64_t id = 0; id < 3; ++id) {
+        EXPECT_FALSE(calls.has_many_replies());
+        ASSERT_EQ(calls.on_request({CallPart::Kind::request, id, "", 0}).kind, Kind::whole);
+        calls.queue({CallPart::Kind::response, id}, std::string(kReplyBytes, 'r'));
+    }
+    EXPECT_TRUE(calls.has_many_replies());
+    uint64_t sent = 0;
+    while (const auto part = calls.next_part()) sent += part->data.size();
+    EXPECT_EQ(sent, 3 * kReplyBytes);
+    EXPECT_FALSE(calls.has_many_replies());
 }
 
 TEST(CoreCalls, OnlyItsOwnCallFailsIfThereIsNoMemoryForAPayload) {
