@@ -118,6 +118,17 @@ TEST_P(Trust, ARenewalThatPeersOrTlsWouldRefuseIsNotUsed) {
     EXPECT_TRUE(is_there(*client_with(sign("client", "client")), at(2), 20'000));
 }
 
+TEST_P(Trust, ARenewalForOneEndOfASessionIsNotUsed) {
+    for (const std::string usage : {"serverAuth", "clientAuth"}) {
+        Branch server(town_, {2}, {}, {.certificates = sign("server", "node/2")});
+        run("req -x509 -key server.key -subj /CN=half -out server.pem -CA authority.pem -CAkey "
+            "authority.key -addext subjectAltName=URI:cinnabar://node/2 -addext extendedKeyUsage=" +
+            usage);
+        EXPECT_TRUE(server.has_noticed("cannot serve both ends"));
+        EXPECT_TRUE(is_there(*client_with(sign("client", "client")), at(2), 20'000));
+    }
+}
+
 TEST_P(Trust, OnlyTheExpectedIdentityMayAnswer) {
     const Branch server(town_, {2}, {}, {.certificates = sign("server", "node/2")});
     const Certificates client = sign("client", "client");

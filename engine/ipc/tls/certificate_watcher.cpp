@@ -103,10 +103,18 @@ Result<void> CertificateWatcher::reload() {
     else if (!std::ranges::is_permutation(read->identity, identity_))
         return fail(Errc::permission, "the certificate '" + files_.certificate +
                                           "' has other URIs than before: restart to change them");
+    // A node may have run with one of the two from its start.
+    if ((could_accept_ && !read->can_accept) || (could_dial_ && !read->can_dial))
+        return fail(
+            Errc::permission,
+            "the certificate '" + files_.certificate +
+                "' cannot serve both ends of a session: issue it for serverAuth and clientAuth");
+    could_accept_ = read->can_accept;
+    could_dial_ = read->can_dial;
     was_signed_ = read->is_signed_by_authority;
     revocations_->set(std::move(read->revoked));
     return authority_.replace(read->authority).and_then([&] {
-        return chain_and_key_.replace(read->chain_and_key);
+        return chain_and_key_.replace(read->chain_and_key).map([&] { expiry_ = read->expiry; });
     });
 }
 

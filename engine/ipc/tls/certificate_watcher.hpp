@@ -5,6 +5,7 @@
 // classes.
 #pragma once
 
+#include <atomic>
 #include <condition_variable>
 #include <functional>
 #include <memory>
@@ -46,6 +47,7 @@ class CertificateWatcher {
     const Certificates& validated() const { return validated_; }
     // A renewal cannot change it.
     const Identity& identity() const { return identity_; }
+    std::chrono::sys_seconds expiry() const { return expiry_; }
     std::shared_ptr<const Revocations> revocations() const { return revocations_; }
 
   private:
@@ -69,6 +71,8 @@ class CertificateWatcher {
     Certificates validated_;
     Identity identity_;
     bool was_signed_ = false;  // The set in use verified against its authority.
+    bool could_accept_ = false, could_dial_ = false;
+    std::atomic<std::chrono::sys_seconds> expiry_;
     Copy authority_;
     Copy chain_and_key_;
     std::mutex mutex_;

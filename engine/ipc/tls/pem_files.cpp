@@ -6,7 +6,9 @@
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 
+#include <algorithm>
 #include <array>
+#include <ctime>
 #include <filesystem>
 #include <system_error>
 
@@ -123,6 +125,22 @@ bool is_signed_by(const CertificateList& authority, const CertificateList& chain
     return is_signed;
 }
 
+bool has_purpose(const CertificateList& chain, int purpose) {
+    const bool has_it = std::ranges::all_of(chain, [&](const auto& link) {
+        return X509_check_purpose(link.get(), purpose, link == chain.front() ? 0 : 1) > 0;
+    });
+    ERR_clear_error();
+    return has_it;
+}
+
+std::chrono::sys_seconds expiry_of(const CertificateList& chain) {
+    auto earliest = std::chrono::seconds::max();
+    for (const auto& link : chain)
+        if (std::tm time = {}; ASN1_TIME_to_tm(X509_get0_notAfter(link.get()), &time) == 1)
+            earliest = std::min(earliest, std::chrono::seconds(::timegm(&time)));
+    return std::chrono::sys_seconds(earliest);
+}
+
 }  // namespace
 
 Identity identity_of(const X509& certificate) {
@@ -175,8 +193,14 @@ Result<PemFiles> read_pem_files(const Certificates& files, const std::string& re
                              : read_pem(revocation_list, "a certificate revocation list",
                                         PEM_read_bio_X509_CRL, X509_CRL_free);
     if (!revoked) return fail(revoked.error());
-    return PemFiles{write_pem(*authority), write_pem(*chain, key->front().get()),
-                    identity_of(*chain->front()), *revoked, is_signed_by(*authority, *chain)};
+    return PemFiles{write_pem(*authority),
+                    write_pem(*chain, key->front().get()),
+                    identity_of(*chain->front()),
+                    *revoked,
+                    is_signed_by(*authority, *chain),
+                    has_purpose(*chain, X509_PURPOSE_SSL_SERVER),
+                    has_purpose(*chain, X509_PURPOSE_SSL_CLIENT),
+                    expiry_of(*chain)};
 }
 
 }  // namespace cinnabar::ipc

@@ -4,6 +4,7 @@
 
 #include <openssl/types.h>
 
+#include <chrono>
 #include <memory>
 #include <string>
 #include <vector>
@@ -28,6 +29,8 @@ struct PemFiles {
     Identity identity;
     RevocationLists revoked;
     bool is_signed_by_authority = false;
+    bool can_accept = false, can_dial = false;  // Its key usage permits these ends of a session.
+    std::chrono::sys_seconds expiry = {};       // The earliest in the chain.
 };
 
 // They then name the same files after the program has changed its working folder.
