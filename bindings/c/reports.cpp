@@ -92,7 +92,11 @@ std::string c::json_of(const NodeCounters& counters) {
                    {"messages_sent", counters.messages_sent},
                    {"refused", counters.refused},
                    {"breadcrumbs_held", counters.breadcrumbs_held},
-                   {"breadcrumbs_reclaimed", counters.breadcrumbs_reclaimed}});
+                   {"breadcrumbs_reclaimed", counters.breadcrumbs_reclaimed},
+                   {"lock_requests_waiting", counters.lock_requests_waiting},
+                   {"lock_waits", counters.lock_waits.count},
+                   {"deadlocks", counters.deadlocks},
+                   {"calls_shed", counters.calls_shed}});
 }
 std::string c::json_of(const RepairReport& report) {
     return dumped({{"repaired", report.repaired}, {"rebuilt", report.rebuilt.native()}});

@@ -27,18 +27,42 @@ void DeadlockDetector::receive(NodeId from, LockProbe probe) {
     chaser_.receive(from, std::move(probe));
 }
 
+void DeadlockDetector::report(NodeCounters& counters) const {
+    const std::unique_lock guard = LockQueue::lock();
+    counters.lock_requests_waiting = waiting_.size();
+    counters.deadlocks = {{"cycle", victims_of_cycles_}, {"wait_die", victims_of_wait_die_}};
+    wait_times_.report(counters.lock_waits);
+}
+
+std::map<Tid, std::vector<TransactionStatus::LockWait>> DeadlockDetector::waits() const {
+    constexpr size_t kKeyBytesMax = 64;
+    std::map<Tid, std::vector<TransactionStatus::LockWait>> all;
+    const std::unique_lock guard = LockQueue::lock();
+    for (const auto& [tid, waiting] : waiting_) {
+        const LockQueue::Waiter& waiter = *waiting.waiter;
+        TransactionStatus::LockWait wait{waiter.lock.keys.begin.substr(0, kKeyBytesMax),
+                                         waiter.lock.mode == LockMode::exclusive, waiting.since};
+        for (const TransactionAge& holder : waiter.table.holders_for(waiter))
+            wait.holders.push_back(holder.tid);
+        all[tid].push_back(std::move(wait));
+    }
+    return all;
+}
+
 // --- The requests -------------------------------------------------------------------------------
 
 void DeadlockDetector::on_wait(LockQueue::Waiter& waiter) {
     const Waiting waiting{&waiter, draw_number(), executor_.now(),
                           waiter.blocks_thread && executor_.is_in_loop()};
     waiting_.emplace(waiter.age.tid, waiting);
+    if (!searches_) return;
     for (const TransactionAge& holder : waiter.table.holders_for(waiter)) on_new_holder(holder);
     if (neighbours_of(waiter.age.tid).is_awaited) LockQueue::prefer(waiter);
     schedule_repeat(waiting, waiting.since);
 }
 
 void DeadlockDetector::on_new_holder(const TransactionAge& holder) {
+    if (!searches_) return;
     on_awaited(holder.tid);
     search_again(holder);
 }
@@ -55,6 +79,7 @@ void DeadlockDetector::on_verdict(LockQueue::Waiter& waiter) {
     const auto found =
         std::find_if(first, last, [&](const auto& one) { return one.second.waiter == &waiter; });
     CNB_CHECK(found != last, {"transaction", waiter.age.tid.sequence});
+    wait_times_.add(executor_.now() - found->second.since);
     waiting_.erase(found);
 }
 
@@ -67,11 +92,14 @@ std::vector<EdgeChaser::Request> DeadlockDetector::requests_of(const Tid& tid) {
     return requests;
 }
 
-void DeadlockDetector::abort(const Tid& tid, uint64_t request, const std::string& why) {
+bool DeadlockDetector::try_abort(const Tid& tid, uint64_t request, const std::string& why) {
     for (auto [entry, last] = waiting_.equal_range(tid); entry != last; ++entry) {
         LockQueue::Waiter& waiter = *entry->second.waiter;
-        if (entry->second.number == request) return waiter.table.abort(waiter, why);
+        if (entry->second.number != request) continue;
+        waiter.table.abort(waiter, why);
+        return true;
     }
+    return false;
 }
 
 // --- When to search -----------------------------------------------------------------------------
@@ -137,7 +165,8 @@ void DeadlockDetector::apply_wait_die(Time now) {
     for (const auto& [tid, waiting] : waiting_)
         if (std::optional<std::string> why = reason_to_die(waiting, now))
             victims.emplace_back(tid, waiting.number, std::move(*why));
-    for (const auto& [tid, request, why] : victims) abort(tid, request, why);
+    for (const auto& [tid, request, why] : victims)
+        if (try_abort(tid, request, why)) ++victims_of_wait_die_;
 }
 
 std::optional<std::string> DeadlockDetector::reason_to_die(const Waiting& waiting, Time now) {

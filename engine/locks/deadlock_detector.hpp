@@ -19,6 +19,7 @@
 #include "locks/edge_chaser.hpp"
 #include "locks/lock_queue.hpp"
 #include "seam/executor.hpp"
+#include "wait/histogram.hpp"
 
 namespace cinnabar {
 
@@ -39,12 +40,15 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
         virtual ~Host() = default;
     };
 
-    // The executor runs no task after this object is destroyed.
-    DeadlockDetector(NodeId self, Host& host, Executor& executor)
-        : host_(host), executor_(executor), chaser_(self, *this) {}
+    // The executor runs no task after this object is destroyed. A node that cannot have peers needs
+    // no searches, and only shows its waits to operators.
+    DeadlockDetector(NodeId self, Host& host, Executor& executor, bool searches = true)
+        : host_(host), executor_(executor), searches_(searches), chaser_(self, *this) {}
 
-    // Any thread may call it, without the mutex.
+    // Any thread may call these, without the mutex.
     void receive(NodeId from, LockProbe probe);
+    void report(NodeCounters& counters) const;
+    std::map<Tid, std::vector<TransactionStatus::LockWait>> waits() const;
 
   private:
     using Time = Executor::Clock::time_point;
@@ -62,18 +66,22 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
     // As LockQueue::Observer.
     void on_wait(LockQueue::Waiter& waiter) override;
     void on_verdict(LockQueue::Waiter& waiter) override;
+    void on_local_deadlock() override { ++victims_of_cycles_; }
     void on_new_holder(const TransactionAge& holder) override;
 
     // As EdgeChaser::Site.
     CallNeighbours neighbours_of(const Tid& tid) override { return host_.neighbours_of(tid); }
     std::vector<EdgeChaser::Request> requests_of(const Tid& tid) override;
     bool send(NodeId to, const LockProbe& probe) override { return host_.send_probe(to, probe); }
-    void abort(const Tid& tid, uint64_t request, const std::string& why) override;
+    void abort(const Tid& tid, uint64_t request, const std::string& why) override {
+        if (try_abort(tid, request, why)) ++victims_of_cycles_;
+    }
     void on_awaited(const Tid& tid) override;
     void search_again(const TransactionAge& holder) override;
     void on_lost(const Tid& holder, const Tid& lost, const TransactionAge& oldest) override;
 
     uint64_t draw_number() { return (host_.draw_secret() + ++numbers_) << 1 | 1; }
+    bool try_abort(const Tid& tid, uint64_t request, const std::string& why);
     void run_searches();
     void schedule_repeat(const Waiting& waiting, Time now);
     void repeat();
@@ -82,6 +90,7 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
 
     Host& host_;
     Executor& executor_;
+    const bool searches_;
     EdgeChaser chaser_;
     std::unordered_multimap<Tid, Waiting> waiting_;
     std::map<Tid, TransactionAge> due_;  // A task will search from these holders.
@@ -89,9 +98,11 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
     std::map<std::pair<Tid, Tid>, LostTrail> lost_trails_;
     Time last_repeat_, next_repeat_ = Time::max();
     uint64_t numbers_ = 0;
+    uint64_t victims_of_cycles_ = 0, victims_of_wait_die_ = 0;
+    DurationHistogram wait_times_;
 };
 
-// Returns null if the node has no peers. The node defines it.
-DeadlockDetector* detector_of(const Work& work);
+// The node defines it.
+DeadlockDetector& detector_of(const Work& work);
 
 }  // namespace cinnabar

@@ -206,6 +206,7 @@ void LockQueue::break_deadlocks(Waiter& waiter) {
             if (member->age.may_be_younger_than(victim->age)) victim = member;
             members += (members.empty() ? "" : ", ") + text_of(member->age.tid);
         }
+        if (victim->observer != nullptr) victim->observer->on_local_deadlock();
         victim->table.abort(*victim, "it is the youngest in a deadlock of " + members);
     }
 }

@@ -35,6 +35,7 @@ class LockQueue {
       public:
         virtual void on_wait(Waiter& waiter) = 0;
         virtual void on_verdict(Waiter& waiter) = 0;
+        virtual void on_local_deadlock() = 0;
         virtual void on_new_holder(const Age& holder) = 0;
         virtual ~Observer() = default;
     };

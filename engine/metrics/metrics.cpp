@@ -15,8 +15,19 @@ namespace cinnabar {
 
 namespace {
 
+prometheus::ClientMetric converted(const Durations& from) {
+    prometheus::ClientMetric metric;
+    metric.histogram.sample_count = from.count;
+    metric.histogram.sample_sum = from.sum.count();
+    for (size_t i = 0; i < Durations::kBounds; ++i)
+        metric.histogram.bucket.push_back(
+            {from.at_most[i], std::chrono::duration<double>(Durations::bound(i)).count()});
+    return metric;
+}
+
 prometheus::MetricFamily converted(const node::MetricFamily& from) {
     using enum prometheus::MetricType;
+    if (from.histogram) return {from.name, from.help, Histogram, {converted(*from.histogram)}};
     prometheus::MetricFamily family{from.name, from.help, from.is_counter() ? Counter : Gauge, {}};
     for (const auto& [value, count] : from.counts) {
         prometheus::ClientMetric& metric = family.metric.emplace_back();

@@ -25,6 +25,7 @@ class Transport {
     // It does not block. Returns false if there is no session, or the node does not know probes.
     virtual bool send_probe(NodeId /*to*/, const LockProbe& /*probe*/) { return false; }
     virtual bool can_have_peers() const { return true; }
+    virtual std::optional<std::chrono::sys_seconds> certificate_expiry() const { return {}; }
     // A Tid can be guessed. So its calls carry a secret, too, which only those learn who are called
     // in it. 0: nodes believe each other. Any thread, under the mutex of a shard.
     virtual uint64_t draw_key() { return 0; }

@@ -634,7 +634,8 @@ int32_t cnb_node_drain_async(cnb_node* node, uint32_t timeout_ms, cnb_completion
 // PendingWait::cancel, for the node's waits that were started with this context. Their completions
 // get CNB_E_CANCELLED unless they have their result. CNB_END: there is none. A commit is no wait.
 int32_t cnb_node_cancel(cnb_node* node, const void* context);
-// Node::counters. `oldest_in_doubt` becomes the key "oldest_in_doubt_ms".
+// Node::counters. `oldest_in_doubt` becomes the key "oldest_in_doubt_ms", and "lock_waits" is a
+// count. The histograms and the expiry of the certificate are only in the metrics.
 int32_t cnb_node_counters(cnb_node* node, char** json);
 // The same in Prometheus's text format, for the program's own HTTP server. Free it like the JSON.
 int32_t cnb_node_metrics(cnb_node* node, char** text);

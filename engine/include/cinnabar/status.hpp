@@ -2,6 +2,7 @@
 // moment; a node asks no other one for them.
 #pragma once
 
+#include <array>
 #include <chrono>
 #include <cstdint>
 #include <map>
@@ -40,6 +41,15 @@ struct TransactionStatus {
         NodeId node;
         bool is_reachable = false;
     };
+    struct LockWait {
+        // The key, or the start of the range, cut after 64 bytes. An address has eight bytes, with
+        // the highest first.
+        std::string key;
+        bool is_exclusive = false;
+        std::chrono::steady_clock::time_point since = {};
+        std::vector<Tid> holders =
+            {};  // Their locks block this request, or one that it queues after.
+    };
 
     Tid tid;
     TransactionState state = TransactionState::active;
@@ -58,6 +68,20 @@ struct TransactionStatus {
     // It voted before the pool was restored from a copy. The original may have received the
     // outcome, so a coordinator that has no record of the transaction may have committed it.
     bool is_restored = false;
+    std::vector<LockWait> lock_waits = {};  // Its requests that wait at this node.
+};
+
+// A histogram of durations.
+struct Durations {
+    static constexpr size_t kBounds = 27;
+    // The bounds double from a microsecond to about a minute.
+    static constexpr std::chrono::microseconds bound(size_t index) {
+        return std::chrono::microseconds(int64_t{1} << index);
+    }
+
+    uint64_t count = 0;
+    std::chrono::duration<double> sum{0};
+    std::array<uint64_t, kBounds> at_most = {};  // So many took at most bound(index).
 };
 
 // Totals are of this life. Each set of keys is fixed and small, so they can be labels of metrics.
@@ -77,6 +101,13 @@ struct NodeCounters {
     Counts refused = {};
     Counts breadcrumbs_held = {};  // now, by kind
     Counts breadcrumbs_reclaimed = {};
+
+    // engine/doc/OPERATING.md defines these under "Metrics".
+    uint64_t lock_requests_waiting = 0;
+    Counts deadlocks = {};  // Victims, by the rule that chose them: "cycle" or "wait_die".
+    uint64_t calls_shed = 0;
+    Durations lock_waits = {}, calls = {}, handlers = {}, commits = {};
+    std::optional<std::chrono::sys_seconds> certificate_expiry = {};
 };
 
 }  // namespace cinnabar

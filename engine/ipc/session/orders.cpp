@@ -24,6 +24,16 @@ std::string json_age(const std::optional<std::chrono::steady_clock::time_point>&
                           std::chrono::milliseconds(1));
 }
 
+std::string json_lock_wait(const TransactionStatus::LockWait& wait) {
+    const auto tid = [](const Tid& holder) { return json_string(text_of(holder)); };
+    return JsonObject()
+        .add("key", wait.key)
+        .raw("exclusive", json_flag(wait.is_exclusive))
+        .raw("age_ms", json_age(wait.since))
+        .raw("holders", json_array(wait.holders, tid))
+        .text();
+}
+
 std::string json_transaction(const TransactionStatus& status) {
     const auto member = [](const TransactionStatus::Member& one) {
         return JsonObject()
@@ -62,6 +72,7 @@ std::string json_transaction(const TransactionStatus& status) {
         .raw("awaited", json_array(status.awaited, awaited))
         .raw("busy_services", json_array(status.busy_services, json_string))
         .raw("breadcrumbs", json_array(status.breadcrumbs, breadcrumb))
+        .raw("lock_waits", json_array(status.lock_waits, json_lock_wait))
         .text();
 }
 
@@ -85,6 +96,10 @@ std::string json_counters(const NodeCounters& counters) {
         .raw("refused", json_counts(counters.refused))
         .raw("breadcrumbs_held", json_counts(counters.breadcrumbs_held))
         .raw("breadcrumbs_reclaimed", json_counts(counters.breadcrumbs_reclaimed))
+        .add("lock_requests_waiting", counters.lock_requests_waiting)
+        .add("lock_waits", counters.lock_waits.count)
+        .raw("deadlocks", json_counts(counters.deadlocks))
+        .add("calls_shed", counters.calls_shed)
         .text();
 }
 

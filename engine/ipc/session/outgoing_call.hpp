@@ -25,8 +25,8 @@ struct CallRequest {
 
 class OutgoingCall final : public detail::Wait<std::string> {
   public:
-    OutgoingCall(std::shared_ptr<CallChannel> channel, const Tid& tid, Time deadline)
-        : channel_(std::move(channel)), tid_(tid), deadline_(deadline) {}
+    OutgoingCall(std::shared_ptr<CallChannel> channel, const Tid& tid, Time began, Time deadline)
+        : channel_(std::move(channel)), tid_(tid), began_(began), deadline_(deadline) {}
 
     // As RpcCall. Call one of the first three, once.
     Result<std::string> wait();
@@ -67,6 +67,7 @@ class OutgoingCall final : public detail::Wait<std::string> {
     const std::shared_ptr<CallChannel> channel_;
     const Tid tid_;
     // These three do not change once the call has been returned to its caller.
+    const Time began_;
     Time deadline_;
     bool ends_with_transaction_ = false;  // The deadline is that of the transaction.
     std::unique_ptr<Unsent> unsent_;

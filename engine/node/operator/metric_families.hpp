@@ -9,8 +9,9 @@ namespace cinnabar::node {
 struct MetricFamily {
     std::string name;
     std::string help;
-    std::string label;            // If it is empty, there is one count.
-    NodeCounters::Counts counts;  // By the label's value.
+    std::string label;                        // If it is empty, there is one count.
+    NodeCounters::Counts counts;              // By the label's value.
+    std::optional<Durations> histogram = {};  // A family that has one has no counts.
 
     bool is_counter() const { return name.ends_with("_total"); }  // Otherwise it is a gauge.
 };

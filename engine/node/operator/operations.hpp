@@ -6,7 +6,9 @@
 #include <string>
 #include <vector>
 
+#include "locks/deadlock_detector.hpp"
 #include "node/driver.hpp"
+#include "node/operator/call_stats.hpp"
 #include "node/remote/peer_table.hpp"
 #include "wait/waits.hpp"
 
@@ -14,8 +16,13 @@ namespace cinnabar::node {
 
 class Operations {
   public:
-    Operations(Driver& driver, const PeerTable& peers)
-        : to_(driver.targets()), driver_(driver), peers_(peers) {}
+    Operations(Driver& driver, const PeerTable& peers, const DeadlockDetector& deadlocks,
+               const Sharded<CallStats>& call_stats)
+        : to_(driver.targets()),
+          driver_(driver),
+          peers_(peers),
+          deadlocks_(deadlocks),
+          call_stats_(call_stats) {}
 
     // A change that goes to a decision register is sent, but is not yet durable at return.
     std::vector<TransactionStatus> transactions();
@@ -37,6 +44,8 @@ class Operations {
     const Stepper::Targets& to_;
     Driver& driver_;
     const PeerTable& peers_;
+    const DeadlockDetector& deadlocks_;
+    const Sharded<CallStats>& call_stats_;
     const Time opened_ = to_.executor.now();
 };
 

@@ -94,6 +94,7 @@ class StatusView {
 
 std::vector<TransactionStatus> Operations::transactions() {
     auto resources = to_.participants.resources().list();
+    auto lock_waits = deadlocks_.waits();
     const StatusView view(to_.table, peers_, to_.participants);
     std::vector<TransactionStatus> all;
     std::lock_guard lock(to_.mutex);
@@ -101,6 +102,7 @@ std::vector<TransactionStatus> Operations::transactions() {
     for (const auto& [tid, transaction] : to_.table.machine().transactions()) {
         all.push_back(view.status_of(transaction));
         if (auto held = resources.extract(tid)) all.back().breadcrumbs = std::move(held.mapped());
+        if (auto waits = lock_waits.extract(tid)) all.back().lock_waits = std::move(waits.mapped());
     }
     // Resources of an earlier incarnation are listed until they are reclaimed.
     for (auto& [tid, held] : resources)
@@ -115,6 +117,9 @@ std::vector<TransactionStatus> Operations::transactions() {
 NodeCounters Operations::counters() {
     NodeCounters counters;
     to_.participants.resources().count(counters);
+    deadlocks_.report(counters);
+    for (const CallStats& stats : call_stats_.all()) stats.report(counters);
+    counters.certificate_expiry = to_.transport.certificate_expiry();
     for (const std::string_view state : kStateNames) counters.transactions.emplace(state, 0);
     const StatusView view(to_.table, peers_, to_.participants);
     std::lock_guard lock(to_.mutex);
