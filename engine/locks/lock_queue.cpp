@@ -15,7 +15,7 @@ constexpr int kTimesPassedMax = 8;
 
 struct ProcessLocks {
     const uint32_t process = begin_life();
-    std::mutex mutex;
+    LockQueue::Mutex mutex;
     LockQueue::Graph graph;
 };
 
@@ -42,8 +42,14 @@ LockQueue::Graph& LockQueue::Graph::of_this_process() {
     return locks_of_this_process().graph;
 }
 
-std::unique_lock<std::mutex> LockQueue::lock() {
-    return std::unique_lock(locks_of_this_process().mutex);
+LockQueue::Mutex& LockQueue::mutex() {
+    return locks_of_this_process().mutex;
+}
+
+void LockQueue::Mutex::unlock() {
+    Wakeups sleepers = std::exchange(sleepers_, {});
+    mutex_.unlock();
+    sleepers.wake_all();
 }
 
 // --- Lines --------------------------------------------------------------------------------------

@@ -19,8 +19,10 @@
 #include <unordered_map>
 #include <unordered_set>
 
+#include "base/spinning_mutex.hpp"
 #include "locks/granted_locks.hpp"
 #include "locks/lock_probe.hpp"
+#include "wait/completion.hpp"
 
 namespace cinnabar {
 
@@ -73,7 +75,20 @@ class LockQueue {
     explicit LockQueue(std::chrono::milliseconds patience, Graph& graph = Graph::of_this_process())
         : patience_(patience), graph_(graph) {}
 
-    static std::unique_lock<std::mutex> lock();
+    // A thread that was woken under the mutex would take the core, and then wait for the mutex.
+    class Mutex {
+      public:
+        void lock() { mutex_.lock(); }
+        void unlock();
+        // These are woken after the next unlock.
+        Wakeups& sleepers() { return sleepers_; }
+
+      private:
+        SpinningMutex mutex_;
+        Wakeups sleepers_;
+    };
+    static Mutex& mutex();
+    static std::unique_lock<Mutex> lock() { return std::unique_lock(mutex()); }
 
     // Grants the lock and returns true if nothing blocks it.
     bool try_acquire(Waiter& waiter);
