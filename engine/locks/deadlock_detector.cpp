@@ -57,7 +57,7 @@ void DeadlockDetector::on_wait(LockQueue::Waiter& waiter) {
     waiting_.emplace(waiter.age.tid, waiting);
     if (!searches_) return;
     for (const TransactionAge& holder : waiter.table.holders_for(waiter)) on_new_holder(holder);
-    if (neighbours_of(waiter.age.tid).is_awaited) LockQueue::prefer(waiter);
+    if (neighbours_of(waiter.age.tid).has_conflicts) LockQueue::prefer(waiter);
     schedule_repeat(waiting, waiting.since);
 }
 
@@ -69,7 +69,7 @@ void DeadlockDetector::on_new_holder(const TransactionAge& holder) {
 
 void DeadlockDetector::on_awaited(const Tid& tid) {
     const OnMemoryShortage waits(OnMemoryShortage::wait);
-    host_.note_awaited(tid);
+    host_.note_conflict(tid);
     for (auto [entry, last] = waiting_.equal_range(tid); entry != last; ++entry)
         LockQueue::prefer(*entry->second.waiter);
 }
@@ -81,6 +81,7 @@ void DeadlockDetector::on_verdict(LockQueue::Waiter& waiter) {
     CNB_CHECK(found != last, {"transaction", waiter.age.tid.sequence});
     wait_times_.add(executor_.now() - found->second.since);
     waiting_.erase(found);
+    if (searches_) host_.note_conflict(waiter.age.tid);
 }
 
 std::vector<EdgeChaser::Request> DeadlockDetector::requests_of(const Tid& tid) {

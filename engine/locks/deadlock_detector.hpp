@@ -31,8 +31,9 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
     class Host {
       public:
         virtual CallNeighbours neighbours_of(const Tid& tid) = 0;
-        // Sets CallNeighbours::is_awaited, here and at the nodes that the transaction calls later.
-        virtual void note_awaited(const Tid& tid) = 0;
+        // Sets CallNeighbours::has_conflicts, here and at the nodes that the transaction calls
+        // later.
+        virtual void note_conflict(const Tid& tid) = 0;
         // As EdgeChaser::Site::send.
         virtual bool send_probe(NodeId to, const LockProbe& probe) = 0;
         // Other nodes cannot guess the result. It may be 0 if they trust each other.

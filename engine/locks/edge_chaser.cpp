@@ -1,6 +1,7 @@
 #include "locks/edge_chaser.hpp"
 
 #include <algorithm>
+#include <set>
 
 #include "base/check.hpp"
 

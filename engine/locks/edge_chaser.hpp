@@ -14,8 +14,8 @@
 // numbers of searches and requests are secret, so a node outside the path cannot end a wait.
 #pragma once
 
-#include <set>
 #include <string>
+#include <unordered_set>
 #include <utility>
 #include <vector>
 
@@ -55,6 +55,11 @@ class EdgeChaser {
 
   private:
     using Visit = std::pair<uint64_t, Tid>;
+    struct HashOfVisit {
+        size_t operator()(const Visit& visit) const {
+            return visit.first ^ std::hash<Tid>()(visit.second);
+        }
+    };
 
     void visit(LockProbe& probe, const CallNeighbours& neighbours);
     void follow_requests(LockProbe& probe);
@@ -68,7 +73,8 @@ class EdgeChaser {
 
     const NodeId self_;
     Site& site_;
-    std::set<Visit> visits_, older_visits_;  // The older half is dropped when the other is full.
+    // The older half is dropped when the other is full.
+    std::unordered_set<Visit, HashOfVisit> visits_, older_visits_;
 };
 
 }  // namespace cinnabar

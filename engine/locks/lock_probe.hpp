@@ -63,7 +63,7 @@ struct CallNeighbours {
     };
     State state = State::unknown;
     std::vector<NodeId> callers = {}, callees = {};
-    bool is_awaited = false;  // Another transaction has waited for it, at any node.
+    bool has_conflicts = false;  // It has waited for a lock, or has been waited for.
 
     bool is_distributed() const {
         return state == State::opaque || !callers.empty() || !callees.empty();

@@ -6,8 +6,8 @@
 // across lines too. The cost of an arrival or a release hardly grows with the length of a line.
 //
 // One exception keeps chains of waits short, as in contention-aware scheduling (Tian and others,
-// 2018): a freed lock goes first to a transaction that others wait for. Each request lets only a
-// few others pass like that.
+// 2018): a freed lock goes first to a transaction that holds a contended one. The first of a line
+// lets only a few others pass like that.
 #pragma once
 
 #include <chrono>
@@ -99,7 +99,7 @@ class LockQueue {
     // Returns the other transactions whose locks block the request, or a request before it that it
     // must wait for. It is granted only after all of them have ended, unless a request leaves.
     std::vector<Age> holders_for(const Waiter& waiter) const;
-    // Another transaction waits for that of this request. It grants nothing.
+    // The request's transaction holds a contended lock. It grants nothing.
     static void prefer(Waiter& waiter);
     // Ends the request as the victim of a deadlock.
     void abort(Waiter& victim, const std::string& why);

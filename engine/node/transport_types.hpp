@@ -22,7 +22,7 @@ struct Call {
     uint64_t began_us = 0;        // See Branch::began_us.
     bool is_owned_here = false;   // This is for the caller, and is not carried.
     bool is_likely_only = false;  // See only_calls.hpp.
-    bool is_awaited = false;      // See CallNeighbours.
+    bool has_conflicts = false;   // See CallNeighbours.
     // The same as `time_left`, on this node's clock. It is not carried.
     std::chrono::steady_clock::time_point deadline = {};
 };

@@ -177,12 +177,14 @@ class Probes : public testing::Test {
         const TransactionAge age = age_of(transaction, transaction);
         cluster_.branch(1, age.tid).callees = {{2}};
         cluster_.branch(2, age.tid).callers = {{1}};
-        cluster_.acquire({age, 2, 0, {std::to_string(key)}, [this](const Result<void>& verdict) {
+        cluster_.acquire({age, 2, 0, {std::to_string(key)}, [=, this](const Result<void>& verdict) {
+                              if (verdict) granted_.push_back(transaction);
                               if (!verdict) errors_.push_back(verdict.error().message);
                           }});
     }
 
     Cluster cluster_{1, {}};
+    std::vector<uint64_t> granted_;
     std::vector<std::string> errors_;
 };
 
@@ -203,6 +205,15 @@ TEST_F(Probes, AWaitForATransactionThatItsCallerHasLostEndsWithItsName) {
     cluster_.run_for(seconds(1));
     ASSERT_EQ(errors_.size(), 1U);
     EXPECT_NE(errors_[0].find(text_of(age_of(1, 1).tid) + " is in doubt"), std::string::npos);
+}
+
+TEST_F(Probes, HoldersOfContendedLocksPassARequestEightTimes) {
+    for (uint64_t transaction = 1; transaction <= 12; ++transaction) {
+        cluster_.branch(2, age_of(transaction, transaction).tid).has_conflicts = transaction > 3;
+        lock(transaction, 1);
+    }
+    for (int count = 1; count < 12; ++count) cluster_.release(2, age_of(0, granted_.back()).tid);
+    EXPECT_EQ(granted_, (std::vector<uint64_t>{1, 4, 5, 6, 7, 8, 9, 10, 11, 2, 12, 3}));
 }
 
 TEST_F(Probes, ANodeOutsideThePathEndsNoWait) {

@@ -111,8 +111,8 @@ class Cluster {
         CallNeighbours neighbours_of(const Tid& tid) override {
             return branches.contains(tid) ? branches.at(tid) : CallNeighbours();
         }
-        void note_awaited(const Tid& tid) override {
-            if (branches.contains(tid)) branches.at(tid).is_awaited = true;
+        void note_conflict(const Tid& tid) override {
+            if (branches.contains(tid)) branches.at(tid).has_conflicts = true;
         }
         bool send_probe(NodeId to, const LockProbe& probe) override {
             return cluster.send(id, to.value, probe);

@@ -15,7 +15,7 @@ CallNeighbours CallGraph::neighbours_of(const Tid& tid) {
 
     // A call that waits for room may wait for any of the calls in its window.
     CallNeighbours found{branch->unsent_calls > 0 ? State::opaque : State::active};
-    found.is_awaited = branch->is_awaited;
+    found.has_conflicts = branch->has_conflicts;
     const auto add_callee = [&](const NodeLife& callee) { found.callees.push_back(callee.node); };
     if (promoted != nullptr) {
         const commit::CallTracker& calls = promoted->parts().calls;
@@ -31,9 +31,9 @@ CallNeighbours CallGraph::neighbours_of(const Tid& tid) {
     return found;
 }
 
-void CallGraph::note_awaited(const Tid& tid) {
+void CallGraph::note_conflict(const Tid& tid) {
     const std::lock_guard lock(to_.mutex.of(tid));
-    if (Branch* const branch = to_.table.find_branch(tid)) branch->is_awaited = true;
+    if (Branch* const branch = to_.table.find_branch(tid)) branch->has_conflicts = true;
 }
 
 // It was recovered, or it is in doubt, or no call leads to its owner because of a hand-over.

@@ -14,7 +14,7 @@ class CallGraph final : public DeadlockDetector::Host {
     CallGraph(const Stepper::Targets& to, const PeerTable& peers) : to_(to), peers_(peers) {}
 
     CallNeighbours neighbours_of(const Tid& tid) override;
-    void note_awaited(const Tid& tid) override;
+    void note_conflict(const Tid& tid) override;
     bool send_probe(NodeId to, const LockProbe& probe) override {
         return to_.transport.send_probe(to, probe);
     }

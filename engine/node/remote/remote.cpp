@@ -52,7 +52,7 @@ Result<Call> Remote::make_call(const Tid& tid, const NodeLife& callee, bool can_
                 branch->began_us,
                 branch->has_owner,
                 is_likely_only,
-                branch->is_awaited,
+                branch->has_conflicts,
                 branch->timers.deadline()};
 }
 
@@ -158,7 +158,7 @@ Result<void> Remote::admit(const Call& call) {
     std::unique_lock lock(to_.mutex.of(tid));
     Branch* const old = to_.table.find_branch(tid);
     if (old != nullptr) {
-        old->is_awaited |= call.is_awaited && old->key == call.key;
+        old->has_conflicts |= call.has_conflicts && old->key == call.key;
         if (old->key == call.key && leaf_path_.admit_next(*old, call.tag)) return {};
         driver_.promotion().promote(*old);
     }
@@ -198,7 +198,7 @@ Result<void> Remote::admit(const Call& call) {
         branch.client = client;
         branch.key = call.key;
         branch.began_us = call.began_us;
-        branch.is_awaited = call.is_awaited;
+        branch.has_conflicts = call.has_conflicts;
     }
     adopt_deadline(branch, to_.executor.now(), call.time_left, to_.timers);
     return {};
