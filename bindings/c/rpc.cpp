@@ -18,9 +18,18 @@ struct Request {
     const RpcRequest& in;
     std::string reply = {};
     bool dooms = false;
+    std::thread::id thread = std::this_thread::get_id();
 };
-constexpr Kind kRequest{"request", Threads::its_own};
+constexpr Kind kRequest{"request"};
 using HeldRequest = Held<Request*, kRequest>;
+
+// The request is on the stack of its handler's thread, which therefore needs no pin.
+Request& own_request(cnb_request* request) {
+    const Pin<HeldRequest> held(request);
+    if (held->value->thread != std::this_thread::get_id())
+        refuse(CNB_E_WRONG_THREAD, "the request belongs to another thread");
+    return *held->value;
+}
 
 struct HeldCall final : Object {
     static constexpr Kind kKind{"call", Threads::one_at_a_time};
@@ -220,27 +229,38 @@ int32_t cnb_rpc_handle(cnb_node* node, const char* name, cnb_handler handler, vo
 
 int32_t cnb_request_reply(cnb_request* request, const void* data, size_t length) {
     return guarded([&] {
-        const Pin<HeldRequest> held(request);
-        held->value->reply.assign(reinterpret_cast<const char*>(bytes_of(data, length).data()),
-                                  length);
+        own_request(request).reply.assign(
+            reinterpret_cast<const char*>(bytes_of(data, length).data()), length);
     });
 }
 
 int32_t cnb_request_doom(cnb_request* request) {
-    return guarded([&] { Pin<HeldRequest>(request)->value->dooms = true; });
+    return guarded([&] { own_request(request).dooms = true; });
+}
+
+// The body runs without the pin, for which the handler's return would wait.
+int32_t cnb_request_within(cnb_request* request, void (*body)(void* context), void* context) {
+    return guarded([&] {
+        given(body, "body");
+        std::optional<Pin<HeldRequest>> held(request);
+        const auto within = (*held)->value->in.within;
+        within([&] {
+            held.reset();
+            body(context);
+        });
+    });
 }
 
 int32_t cnb_request_get_caller(cnb_request* request, uint64_t* node, uint32_t* incarnation) {
     return guarded([&] {
-        const NodeLife caller = Pin<HeldRequest>(request)->value->in.caller;
+        const NodeLife caller = own_request(request).in.caller;
         give(node, caller.node.value);
         give(incarnation, caller.incarnation);
     });
 }
 
 int32_t cnb_request_client(cnb_request* request, cnb_tid* tid) {
-    return guarded(
-        [&] { give(tid, tid_for_c(must(Pin<HeldRequest>(request)->value->in.client()))); });
+    return guarded([&] { give(tid, tid_for_c(must(own_request(request).in.client()))); });
 }
 
 int32_t cnb_rpc_start_call(cnb_node* node, cnb_tid tid, const char* peer, const char* name,

@@ -33,6 +33,7 @@ class Serve(NodesTest):
         for name in ('outcomes_total{outcome="committed"}', "forces_total",
                      'transactions{state="active"}', 'messages_sent_total{type="prepare"}'):
             self.assertEqual(now[name], 1, name)
+        self.assertEqual(now['commit_seconds_bucket{le="+Inf"}'], now["commit_seconds_count"])
         node.terminate()
         self.soon(lambda: self.metrics()["draining"])
         editor.communicate(b"\n")

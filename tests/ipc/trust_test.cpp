@@ -129,6 +129,18 @@ TEST_P(Trust, ARenewalForOneEndOfASessionIsNotUsed) {
     }
 }
 
+TEST_P(Trust, TheCountersFollowTheExpiryOfTheCertificate) {
+    const auto node = client_with(sign("client", "client", "authority", 10));
+    const auto days_left = [&] {
+        const auto expiry = node->node().counters().certificate_expiry.value();
+        return std::chrono::round<std::chrono::days>(expiry - std::chrono::system_clock::now())
+            .count();
+    };
+    EXPECT_EQ(days_left(), 10);
+    sign("client", "client", "authority", 30);
+    EXPECT_TRUE(soon([&] { return days_left() == 30; }));
+}
+
 TEST_P(Trust, OnlyTheExpectedIdentityMayAnswer) {
     const Branch server(town_, {2}, {}, {.certificates = sign("server", "node/2")});
     const Certificates client = sign("client", "client");

@@ -93,6 +93,9 @@ int32_t cnb_request_doom(cnb_request* request);
 int32_t cnb_request_get_caller(cnb_request* request, uint64_t* node, uint32_t* incarnation);
 // RpcRequest::client: breadcrumbs of this transaction last while the caller is connected.
 int32_t cnb_request_client(cnb_request* request, cnb_tid* tid);
+// RpcRequest::within, since ABI version 14. Any thread may call it. After the handler's return it
+// gives CNB_E_CLOSED, and does not call the body.
+int32_t cnb_request_within(cnb_request* request, void (*body)(void* context), void* context);
 
 // --- handlers that answer later (since ABI version 12) ------------------------------------------
 

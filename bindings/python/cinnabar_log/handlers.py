@@ -26,13 +26,30 @@ _responder: contextvars.ContextVar[int] = contextvars.ContextVar("responder")
 _Answer = tuple[str | None, Buffer, bool]
 
 
+class _HandlerTid(Tid):
+    """The Tid of a request. A call that is given it is part of the request's handler."""
+
+    _handler = 0, False  # The handler's handle, and whether it is async.
+
+    def __repr__(self) -> str:
+        return repr(Tid(*self))
+
+    def __reduce__(self) -> tuple[type[Tid], tuple[int, ...]]:
+        return Tid, tuple(self)
+
+
+def prepare_handlers() -> None:
+    _native.rpc_prepare_handlers(_HandlerTid, _responder)
+
+
 class Request:
     """What a handler is given. Only its thread may use `caller` and client(), until it returns."""
 
     __slots__ = "_number", "_tid", "payload"
 
     def __init__(self, number: int, tid: Tid, payload: bytes) -> None:
-        self._number, self._tid, self.payload = number, tid, payload
+        self._number, self._tid, self.payload = number, _HandlerTid(*tid), payload
+        self._tid._handler = number, isinstance(self, AsyncRequest)
 
     @property
     def has_transaction(self) -> bool:
@@ -116,7 +133,7 @@ def _answer_after(name: str, raised: BaseException) -> _Answer:
 
 def run_in_thread(name: str, handler: Handler, request: int, tid: Any, payload: bytes) -> _Answer:
     try:
-        return _answer_to(handler(Request(request, Tid(*tid), payload)))
+        return _answer_to(handler(Request(request, tid, payload)))
     except BaseException as raised:
         return _answer_after(name, raised)
 
@@ -130,12 +147,11 @@ class LoopHandler:
         self._overdue: set[asyncio.Task[None]] = set()
         self._loop, in_flight = running_loop()
         token = next(in_flight.tokens)
-        self._context = _native.rpc_handle_async(in_flight.completions, token, node, name,
-                                                 _responder)
+        self._context = _native.rpc_handle_async(in_flight.completions, token, node, name)
         in_flight.handlers[token] = functools.partial(_start_weakly, weakref.ref(self))
 
     def start(self, responder: _native.Handle, tid: Any, payload: bytes) -> None:
-        request = AsyncRequest(responder, Tid(*tid), payload)
+        request = AsyncRequest(responder, tid, payload)
         # This callback has the context of whichever task first used the library in this loop.
         task = contextvars.Context().run(lambda: self._loop.create_task(self._run(request)))
         self._tasks.add(task)

@@ -12,7 +12,8 @@ from ._callbacks import check_callback, is_async
 from ._common import Buffer, Closing, Path, milliseconds, wait_in_slices
 from ._leading import Leader, resign
 from .errors import InvalidArgument
-from .handlers import NO_TID, AsyncHandler, Handler as Handler, LoopHandler, run_in_thread
+from .handlers import (NO_TID, AsyncHandler, Handler as Handler, LoopHandler, prepare_handlers,
+                       run_in_thread)
 from .handlers import Request as Request  # noqa: F401 (programs may import it from here)
 from .node import AnyParticipant, Node
 from .participant import AnyTid
@@ -108,6 +109,7 @@ class RpcNode(Node):
         can only abort. One that is no Error is logged, and has the code "failed" at the caller."""
         if not callable(handler):
             raise TypeError(f"a handler must be callable, not {handler!r}")
+        prepare_handlers()
         if is_async(handler):
             try:
                 in_loop = LoopHandler(self._handle, name, cast(AsyncHandler, handler))

@@ -13,8 +13,6 @@ thread_local PyObject* interruption = nullptr;
 
 }  // namespace
 
-AsyncHandlers async_handlers;
-
 void raise_object(const py::object& error) {
     PyErr_SetObject(py::type::handle_of(error).ptr(), error.ptr());
     throw py::error_already_set();

@@ -14,6 +14,7 @@
 
 #include "base/program_signals.hpp"
 #include "cinnabar.h"
+#include "handler_scope.hpp"
 #include "reentry.hpp"
 #include "signals.hpp"
 
@@ -62,21 +63,11 @@ inline void take_gil_back(PyThreadState* state) {
     }
 }
 
-// For rpc.cpp. The tasks of an async handler have its responder in a context variable, and their
-// calls of the library are made within that. `variable` is null until there is such a handler.
-struct AsyncHandlers {
-    PyObject* variable = nullptr;
-    void* (*current)() = nullptr;
-    int32_t (*within)(void* responder, const std::function<int32_t()>& call) = nullptr;
-};
-extern AsyncHandlers async_handlers;  // The GIL guards it.
-
 template <class Call>
 int32_t without_gil(const Call& call) {
-    void* const responder = async_handlers.variable != nullptr ? async_handlers.current() : nullptr;
+    const HandlerScope::Handler handler = HandlerScope::current();
     PyThreadState* const state = PyEval_SaveThread();
-    const int32_t result =
-        responder == nullptr ? call() : async_handlers.within(responder, std::cref(call));
+    const int32_t result = handler.handle == nullptr ? call() : handler.run(std::cref(call));
     take_gil_back(state);
     resume_signals();
     return result;
@@ -269,11 +260,16 @@ template <>
 struct pybind11::detail::type_caster<cinnabar::python::Tid> {
     using Fields = make_caster<cinnabar::python::TidFields>;
     PYBIND11_TYPE_CASTER(cinnabar::python::Tid, const_name("Tid"));
+    cinnabar::python::HandlerScope scope;  // The caster of an argument lasts for the whole call.
 
     bool load(handle source, bool convert) {
         Fields fields;
-        if (!fields.load(source, convert) && !fields.load(getattr(source, "tid", none()), convert))
-            return false;
+        auto tid = reinterpret_borrow<object>(source);
+        if (!fields.load(tid, convert)) {
+            tid = getattr(source, "tid", none());
+            if (!fields.load(tid, convert)) return false;
+        }
+        scope.enter_handler_of(tid);
         static_cast<cinnabar::python::TidFields&>(value) =
             cast_op<cinnabar::python::TidFields>(fields);
         return true;

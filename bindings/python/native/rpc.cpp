@@ -143,36 +143,15 @@ void pass_to_loop(void* context, cnb_responder* responder, cnb_tid tid, cnb_byte
     cnb_close(responder);
 }
 
-void* current_responder() {
-    PyObject* value = nullptr;
-    if (PyContextVar_Get(async_handlers.variable, nullptr, &value) != 0 || value == nullptr)
-        return nullptr;
-    const auto owned = py::reinterpret_steal<py::object>(value);
-    return PyLong_CheckExact(value) ? PyLong_AsVoidPtr(value) : nullptr;
-}
-
-decltype(&cnb_responder_within) responder_within = nullptr;
-
-// A task may outlive its handler, whose responder is then closed.
-int32_t call_within(void* responder, const std::function<int32_t()>& call) {
-    struct Run {
-        const std::function<int32_t()>& call;
-        std::optional<int32_t> result = {};
-    } run{call};
-    const auto body = [](void* context) {
-        Run& own = *static_cast<Run*>(context);
-        own.result = own.call();
-    };
-    responder_within(static_cast<cnb_responder*>(responder), body, &run);
-    return run.result ? *run.result : call();
+void prepare_handlers(py::handle tid_type, py::handle responder_variable) {
+    if (HandlerScope::hooks.tid_type != nullptr) return;
+    HandlerScope::hooks = {tid_type.inc_ref().ptr(), responder_variable.inc_ref().ptr(),
+                           PLUGIN(cnb_request_within), PLUGIN(cnb_responder_within)};
 }
 
 // Returns what must live as long as the node.
 py::capsule handle_in_loop(Completions& loop, uint64_t token, const Handle& node,
-                           const std::string& name, const py::object& variable) {
-    responder_within = PLUGIN(cnb_responder_within);
-    if (async_handlers.variable == nullptr)
-        async_handlers = {variable.inc_ref().ptr(), current_responder, call_within};
+                           const std::string& name) {
     auto handler = std::make_unique<LoopHandler>(LoopHandler{loop.shared_from_this(), token});
     py::capsule owner(handler.get(), [](void* one) { delete static_cast<LoopHandler*>(one); });
     blocking(PLUGIN(cnb_rpc_handle_async), node, c_text(name), pass_to_loop, handler.release());
@@ -180,6 +159,7 @@ py::capsule handle_in_loop(Completions& loop, uint64_t token, const Handle& node
 }
 
 void add_responders(py::module_& module) {
+    module.def("rpc_prepare_handlers", prepare_handlers);
     module.def("rpc_handle_async", handle_in_loop);
     module.def("responder_number", [](const Handle& responder) {
         return reinterpret_cast<uintptr_t>(static_cast<cnb_responder*>(responder));
