@@ -37,6 +37,9 @@ void PostgresClient::expect(bool is_done) const {
 
 std::vector<std::string> PostgresClient::run(const std::string& sql) {
     const PostgresResult result = owned(PQexec(connection_.get(), sql.c_str()));
+    const char* const field = PQresultErrorField(result.get(), PG_DIAG_SQLSTATE);
+    const std::string_view state = field != nullptr ? field : "";
+    has_timed_out_ = state == "55P03" || state == "57014";  // It may look like a cancellation.
     expect(is_ok(result));
     std::vector<std::string> column(static_cast<size_t>(PQntuples(result.get())));
     for (int row = 0; std::string & value : column) value = PQgetvalue(result.get(), row++, 0);

@@ -21,12 +21,16 @@ class PostgresClient {
     void send(const std::string& sql);
     void receive();
 
+    // Whether a lock timeout has ended the last run() without a parameter.
+    bool has_timed_out() const { return has_timed_out_; }
+
     std::string literal(const std::string& text);
 
   private:
     void expect(bool is_done) const;
 
     std::unique_ptr<pg_conn, void (*)(pg_conn*)> connection_;
+    bool has_timed_out_ = false;
 };
 
 }  // namespace cinnabar::bench

@@ -42,3 +42,11 @@ if(TARGET cinnabar_bench_postgres)
     target_link_libraries(postgres_figures
         PRIVATE cinnabar_bench_postgres PkgConfig::LIBPQ cinnabar_flags)
 endif()
+if(TARGET cinnabar_bench_smallbank AND CINNABAR_INITDB)
+    add_executable(smallbank smallbank.cpp server.cpp)
+    target_include_directories(smallbank PRIVATE ${cinnabar_SOURCE_DIR}/tests)
+    target_compile_definitions(smallbank PRIVATE ${definitions})
+    target_link_libraries(smallbank PRIVATE cinnabar_bench_smallbank cinnabar_bench_transfers
+                          PkgConfig::LIBPQ cinnabar_flags)
+    add_test(NAME postgres.smallbank COMMAND smallbank --quick)    # It checks the balances.
+endif()
