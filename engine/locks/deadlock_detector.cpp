@@ -55,6 +55,7 @@ void DeadlockDetector::on_wait(LockQueue::Waiter& waiter) {
     const Waiting waiting{&waiter, draw_number(), executor_.now(),
                           waiter.blocks_thread && executor_.is_in_loop()};
     waiting_.emplace(waiter.age.tid, waiting);
+    has_waiters_ = true;
     if (!searches_) return;
     for (const TransactionAge& holder : waiter.table.holders_for(waiter)) on_new_holder(holder);
     if (neighbours_of(waiter.age.tid).has_conflicts) LockQueue::prefer(waiter);
@@ -81,6 +82,7 @@ void DeadlockDetector::on_verdict(LockQueue::Waiter& waiter) {
     CNB_CHECK(found != last, {"transaction", waiter.age.tid.sequence});
     wait_times_.add(executor_.now() - found->second.since);
     waiting_.erase(found);
+    has_waiters_ = !waiting_.empty();
     if (searches_) host_.note_conflict(waiter.age.tid);
 }
 

@@ -48,6 +48,7 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
 
     // Any thread may call these, without the mutex.
     void receive(NodeId from, LockProbe probe);
+    bool has_waiters() const { return has_waiters_; }
     void report(NodeCounters& counters) const;
     std::map<Tid, std::vector<TransactionStatus::LockWait>> waits() const;
 
@@ -94,6 +95,7 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
     const bool searches_;
     EdgeChaser chaser_;
     std::unordered_multimap<Tid, Waiting> waiting_;
+    std::atomic<bool> has_waiters_ = false;
     std::map<Tid, TransactionAge> due_;  // A task will search from these holders.
     // By the holder, and then by the transaction that could not be followed.
     std::map<std::pair<Tid, Tid>, LostTrail> lost_trails_;

@@ -18,7 +18,9 @@ Result<TaggedCall> CallTags::begin(const Tid& tid, const Peer& callee, const Lin
                                    std::string_view method) const {
     return manager_->remote()
         .make_call(tid, callee.life, callee.can_coordinate, method)
-        .map([&](const node::Call& call) {
+        .map([&](node::Call call) {
+            // A conflict is likely then, and a probe would report it a millisecond late.
+            call.has_conflicts |= manager_->deadlocks().has_waiters();
             return TaggedCall{call, callee.session,
                               lineage != nullptr ? *lineage
                                                  : turns_.lineage_of_call(tid, callee.life.node,
