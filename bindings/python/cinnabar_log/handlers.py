@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 NO_TID = Tid(0, 0, 0)
 _logger = logging.getLogger("cinnabar_log")
 # The module makes the calls of a handler's tasks part of that handler.
-_responder: contextvars.ContextVar[int] = contextvars.ContextVar("responder")
+_running: contextvars.ContextVar[Tid] = contextvars.ContextVar("running")
 # The name of an error or None, the reply or the message, and whether the transaction is doomed.
 _Answer = tuple[str | None, Buffer, bool]
 
@@ -30,7 +30,7 @@ _Answer = tuple[str | None, Buffer, bool]
 class _HandlerTid(Tid):
     """The Tid of a request. A call that is given it is part of the request's handler."""
 
-    _handler = 0, False  # The handler's handle, and whether it is async.
+    _handler = 0, False  # Until the handler returns: its handle, and whether it is async.
 
     def __repr__(self) -> str:
         return repr(Tid(*self))
@@ -40,7 +40,7 @@ class _HandlerTid(Tid):
 
 
 def prepare_handlers() -> None:
-    _native.rpc_prepare_handlers(_HandlerTid, _responder)
+    _native.rpc_prepare_handlers(_HandlerTid, _running)
 
 
 class Request:
@@ -133,10 +133,14 @@ def _answer_after(name: str, raised: BaseException) -> _Answer:
 
 
 def run_in_thread(name: str, handler: Handler, request: int, tid: Any, payload: bytes) -> _Answer:
+    given = Request(request, tid, payload)
+    _running.set(given.tid)
     try:
-        return _answer_to(handler(Request(request, tid, payload)))
+        return _answer_to(handler(given))
     except BaseException as raised:
         return _answer_after(name, raised)
+    finally:
+        del given._tid._handler
 
 
 class LoopHandler:
@@ -192,11 +196,13 @@ class LoopHandler:
             message = f"the handler {self._name!r} has not begun, because its transaction has ended"
             _respond(request._responder, ("aborted", message.encode(errors="replace"), True))
             return
-        _responder.set(request._number)
+        _running.set(request.tid)
         try:
             answer = _answer_to(await self._handler(request))
         except Exception as raised:
             answer = _answer_after(self._name, raised)
+        finally:
+            del request._tid._handler
         _respond(request._responder, answer)
 
     def _is_over(self, request: AsyncRequest) -> bool:

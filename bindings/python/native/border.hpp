@@ -269,7 +269,7 @@ struct pybind11::detail::type_caster<cinnabar::python::Tid> {
             tid = getattr(source, "tid", none());
             if (!fields.load(tid, convert)) return false;
         }
-        scope.enter_handler_of(tid);
+        scope.enter_handler_of(tid, tid.is(source));
         static_cast<cinnabar::python::TidFields&>(value) =
             cast_op<cinnabar::python::TidFields>(fields);
         return true;

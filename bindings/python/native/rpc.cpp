@@ -143,10 +143,11 @@ void pass_to_loop(void* context, cnb_responder* responder, cnb_tid tid, cnb_byte
     cnb_close(responder);
 }
 
-void prepare_handlers(py::handle tid_type, py::handle responder_variable) {
+void prepare_handlers(py::handle tid_type, py::handle running_variable) {
     if (HandlerScope::hooks.tid_type != nullptr) return;
-    HandlerScope::hooks = {tid_type.inc_ref().ptr(), responder_variable.inc_ref().ptr(),
-                           PLUGIN(cnb_request_within), PLUGIN(cnb_responder_within)};
+    HandlerScope::hooks = {tid_type.inc_ref().ptr(), PyUnicode_InternFromString("_handler"),
+                           running_variable.inc_ref().ptr(), PLUGIN(cnb_request_within),
+                           PLUGIN(cnb_responder_within)};
 }
 
 // Returns what must live as long as the node.

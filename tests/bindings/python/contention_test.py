@@ -202,12 +202,20 @@ class Counter(cnb.LoggedState):
         self.write(tid, b"n", [b"%d" % (old + 1)])
 
 
-@pytest.mark.parametrize("name", ["plain", "plain_with_tid", "async"])
+@pytest.mark.parametrize("name", ["plain", "plain_with_tid", "async", "kept", "kept_async"])
 def test_a_worker_that_is_given_a_request_takes_its_handlers_turns(pool, name):
     async def in_executor(request):
         await asyncio.get_running_loop().run_in_executor(workers, counter.add_slowly, request)
 
+    def with_first_tid(request):
+        counter.add_slowly(kept.setdefault(request.tid, request.tid))
+
+    async def with_first_tid_in_thread(request):
+        await asyncio.to_thread(with_first_tid, request)
+
     async def main():
+        server.handle("kept", with_first_tid)
+        server.handle("kept_async", with_first_tid_in_thread)
         server.handle("async", in_executor)
         server.handle("plain", lambda request: workers.submit(counter.add_slowly, request).result())
         server.handle("plain_with_tid",
@@ -219,7 +227,7 @@ def test_a_worker_that_is_given_a_request_takes_its_handlers_turns(pool, name):
                 await asyncio.gather(*(caller.call_async(work, "ipc://s", name) for _ in range(10)))
         await server.drain_async(60)
 
-    counter = Counter("counter")
+    counter, kept = Counter("counter"), {}
     with ThreadPoolExecutor(4) as workers, cnb.RpcNode(pool, [counter], plain_text=True) as server:
         asyncio.run(main())
     assert counter.value == 10
