@@ -35,9 +35,7 @@ Result<std::shared_ptr<HandlerTurns::Handler>> NodeForGrpc::admit(const TaggedCa
     return tags_.admit(call).map([&] {
         HandlerTurns::Handler::Call handler = CallTags::handler_of(call, method);
         handler.takes_turns = takes_turns;
-        auto turns = std::make_shared<HandlerTurns::Handler>(tags_.turns(), std::move(handler));
-        turns->set_owner(turns);
-        return turns;
+        return std::make_shared<HandlerTurns::Handler>(tags_.turns(), std::move(handler));
     });
 }
 

@@ -30,7 +30,9 @@ void DeadlockDetector::receive(NodeId from, LockProbe probe) {
 void DeadlockDetector::report(NodeCounters& counters) const {
     const std::unique_lock guard = LockQueue::lock();
     counters.lock_requests_waiting = waiting_.size();
-    counters.deadlocks = {{"cycle", victims_of_cycles_}, {"wait_die", victims_of_wait_die_}};
+    counters.deadlocks = {{"cycle", victims_of_cycles_},
+                          {"wait_die", victims_of_wait_die_},
+                          {"turns", victims_of_turns_}};
     wait_times_.report(counters.lock_waits);
 }
 
@@ -44,6 +46,7 @@ std::map<Tid, std::vector<TransactionStatus::LockWait>> DeadlockDetector::waits(
                                          waiter.lock.mode == LockMode::exclusive, waiting.since};
         for (const TransactionAge& holder : waiter.table.holders_for(waiter))
             wait.holders.push_back(holder.tid);
+        if (waiter.handler != nullptr) wait.holders.push_back(tid);
         all[tid].push_back(std::move(wait));
     }
     return all;
@@ -57,9 +60,10 @@ void DeadlockDetector::on_wait(LockQueue::Waiter& waiter) {
     waiting_.emplace(waiter.age.tid, waiting);
     has_waiters_ = true;
     if (!searches_) return;
+    schedule_repeat(waiting, waiting.since);
+    if (waiter.handler != nullptr) return;
     for (const TransactionAge& holder : waiter.table.holders_for(waiter)) on_new_holder(holder);
     if (neighbours_of(waiter.age.tid).has_conflicts) LockQueue::prefer(waiter);
-    schedule_repeat(waiting, waiting.since);
 }
 
 void DeadlockDetector::on_new_holder(const TransactionAge& holder) {
@@ -83,7 +87,7 @@ void DeadlockDetector::on_verdict(LockQueue::Waiter& waiter) {
     wait_times_.add(executor_.now() - found->second.since);
     waiting_.erase(found);
     has_waiters_ = !waiting_.empty();
-    if (searches_) host_.note_conflict(waiter.age.tid);
+    if (searches_ && waiter.handler == nullptr) host_.note_conflict(waiter.age.tid);
 }
 
 std::vector<EdgeChaser::Request> DeadlockDetector::requests_of(const Tid& tid) {
@@ -138,6 +142,7 @@ void DeadlockDetector::repeat() {
     const Time now = executor_.now();
     next_repeat_ = Time::max();
     for (const auto& [tid, waiting] : waiting_) {
+        if (waiting.waiter->handler != nullptr) waiting.waiter->wake();
         if (!neighbours_of(tid).is_distributed()) continue;
         for (const TransactionAge& holder : waiting.waiter->table.holders_for(*waiting.waiter))
             due_.emplace(holder.tid, holder);

@@ -9,6 +9,9 @@
 // enough, because the transaction may just have ended. Wait-die also decides for a request that
 // blocks the program's event loop, because any holder may need that loop.
 //
+// A request for a handler's turn waits for no other transaction. It is woken with each repeat, and
+// makes its own checks (handler_turns.hpp).
+//
 // LockQueue::lock() guards all state, and is held during every call of the Host.
 #pragma once
 
@@ -51,6 +54,8 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
     bool has_waiters() const { return has_waiters_; }
     void report(NodeCounters& counters) const;
     std::map<Tid, std::vector<TransactionStatus::LockWait>> waits() const;
+    // Counts a transaction whose handlers could not be ordered. The caller holds the mutex.
+    void on_deadlock_of_handlers() { ++victims_of_turns_; }
 
   private:
     using Time = Executor::Clock::time_point;
@@ -101,7 +106,7 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
     std::map<std::pair<Tid, Tid>, LostTrail> lost_trails_;
     Time last_repeat_, next_repeat_ = Time::max();
     uint64_t numbers_ = 0;
-    uint64_t victims_of_cycles_ = 0, victims_of_wait_die_ = 0;
+    uint64_t victims_of_cycles_ = 0, victims_of_wait_die_ = 0, victims_of_turns_ = 0;
     DurationHistogram wait_times_;
 };
 

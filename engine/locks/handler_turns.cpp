@@ -1,18 +1,17 @@
 #include "locks/handler_turns.hpp"
 
 #include <algorithm>
-#include <condition_variable>
 #include <utility>
 
 #include "base/check.hpp"
-#include "wait/blocking.hpp"
+#include "base/memory_shortage.hpp"
+#include "locks/deadlock_detector.hpp"
+#include "locks/lock_request.hpp"
 
 namespace cinnabar {
 
 namespace {
 
-// A waiter looks this often for a new cycle, and for the end of its transaction.
-constexpr std::chrono::milliseconds kTurnCheckInterval{100};
 // A call from a thread of the program waits this long for a handler that may be its caller.
 constexpr std::chrono::milliseconds kPatienceOfUnknownCall{1000};
 constexpr size_t kStalledNamesMax = 64;
@@ -41,6 +40,27 @@ constexpr const char* kEndedWhileWaiting =
 }  // namespace
 
 constinit thread_local HandlerTurns::Handler* HandlerTurns::Handler::of_this_thread = nullptr;
+
+// Holds a shard's mutex, and on demand that of the queues too.
+class HandlerTurns::Guard {
+  public:
+    explicit Guard(Shard& shard) : shard_(shard.mutex) {}
+
+    // The shard may change meanwhile.
+    void lock_queues() {
+        if (shard_) shard_.unlock();
+        queues_ = LockQueue::lock();
+        shard_.lock();
+    }
+    void unlock() {
+        shard_.unlock();
+        if (queues_) queues_.unlock();
+    }
+
+  private:
+    LockQueue::Guard queues_;
+    std::unique_lock<SpinningMutex> shard_;
+};
 
 // --- Other nodes --------------------------------------------------------------------------------
 
@@ -81,8 +101,12 @@ void HandlerTurns::send(const Tid& tid, const TurnGroup::Sends& sends) const {
 
 void HandlerTurns::on_returned(NodeId from, const Tid& tid, const HandlerReturned& returned) {
     Shard& shard = shards_.of(tid);
-    const std::lock_guard guard(shard.mutex);
-    TurnGroup* const group = shard.groups.find(tid);
+    Guard guard(shard);
+    TurnGroup* group = shard.groups.find(tid);
+    if (group != nullptr && group->has_queues()) {
+        guard.lock_queues();
+        group = shard.groups.find(tid);
+    }
     if (group == nullptr) return;
     TurnGroup::Sends sends;
     group->on_returned(from, returned, sends);
@@ -93,9 +117,10 @@ void HandlerTurns::on_returned(NodeId from, const Tid& tid, const HandlerReturne
 // If a reply was lost, its caller does not know of the proxy. The probe for that proxy ends it.
 void HandlerTurns::on_probe(NodeId from, const Tid& tid, DeadlockProbe probe) {
     Shard& shard = shards_.of(tid);
-    Guard guard(shard.mutex);
+    Guard guard(shard);
+    guard.lock_queues();
     const TurnGroup* const group = shard.groups.find(tid);
-    if (group == nullptr || !group->knows(probe.awaited.front()))
+    if (group == nullptr || group->find(probe.awaited.front()) == nullptr)
         host_.send(from, tid, HandlerReturned{probe.awaited.front()});
     if (group == nullptr) return;
     TurnGroup::Sends sends;
@@ -103,7 +128,8 @@ void HandlerTurns::on_probe(NodeId from, const Tid& tid, DeadlockProbe probe) {
     send(tid, sends);
     if (!is_deadlock) return;
     note_deadlock(group->began_us(), Serial::siblings);
-    abort(tid, kCycleAcrossNodes, guard);
+    guard.unlock();
+    abort(tid, kCycleAcrossNodes);
 }
 
 // A proxy outlives its transaction if a reply or a session was lost.
@@ -116,7 +142,7 @@ void HandlerTurns::sweep(Shard& shard, Guard& guard) {
     guard.unlock();
     const size_t in_use =
         std::erase_if(tids, [this](const Tid& tid) { return host_.is_undecided(tid); });
-    guard.lock();
+    guard.lock_queues();
     shard.calls_until_sweep += in_use;
     for (const Tid& tid : tids) {
         TurnGroup* const group = shard.groups.find(tid);
@@ -129,13 +155,15 @@ void HandlerTurns::sweep(Shard& shard, Guard& guard) {
 // --- Deadlocks and their retries ----------------------------------------------------------------
 
 // The transaction is doomed before any waiter returns, because a handler may ignore the error.
-void HandlerTurns::abort(const Tid& tid, const std::string& why, Guard& guard) {
-    guard.unlock();
+void HandlerTurns::abort(const Tid& tid, std::string_view why) {
     host_.doom(tid);
-    guard.lock();
-    if (TurnGroup* const group = shards_.of(tid).groups.find(tid))
-        group->fail_waiters(
-            fail(Errc::aborted, "transaction " + text_of(tid) + " must abort: " + why).value());
+    const auto failure =
+        fail(Errc::aborted, "transaction " + text_of(tid) + " must abort: " + std::string(why));
+    Guard guard(shards_.of(tid));
+    guard.lock_queues();
+    TurnGroup* const group = shards_.of(tid).groups.find(tid);
+    if (group != nullptr && group->fail_waiters(failure.value()) && why != kEndedWhileWaiting)
+        host_.deadlocks().on_deadlock_of_handlers();
 }
 
 HandlerTurns::Serial HandlerTurns::serial_of(const TurnHolder& handler) {
@@ -175,13 +203,12 @@ HandlerTurns::Handler::Handler(HandlerTurns& turns, Call call)
       tid_(call.tid),
       caller_(call.caller),
       depth_(call.lineage.ancestors.size()),
-      holder_{.id = call.id,
-              .lineage = std::move(call.lineage),
-              .began_us = call.began_us,
-              .name = call.name.empty() ? 0 : std::hash<std::string_view>()(call.name),
-              .takes_turns = call.takes_turns} {
+      holder_{{call.id, std::move(call.lineage)}} {
+    holder_.began_us = call.began_us;
+    holder_.name = call.name.empty() ? 0 : std::hash<std::string_view>()(call.name);
+    holder_.takes_turns = call.takes_turns;
     serial_ = turns.serial_of(holder_);
-    Guard guard(shard_.mutex);
+    Guard guard(shard_);
     if (depth_ != 0) {
         shard_.has_had_proxies = true;
         if (shard_.calls_until_sweep-- == 0) turns_.sweep(shard_, guard);
@@ -193,7 +220,7 @@ HandlerTurns::Handler::Handler(HandlerTurns& turns, Call call)
         shard_.spare_lists.pop_back();
     }
     group_ = &shard_.groups[tid_];
-    group_->add(holder_, caller_);
+    group_->add(tid_, holder_, caller_);
 }
 
 // The wait comes before any code of the program, so the handler holds none of its mutexes. After a
@@ -220,10 +247,10 @@ HandlerTurns::Handler::~Handler() {
 
 void HandlerTurns::Handler::end() {
     if (has_ended_.exchange(true)) return;
-    const std::lock_guard guard(shard_.mutex);
-    release_turns();
+    Guard guard(shard_);
+    release_turns(guard);
     group_->remove(holder_);
-    if (group_->empty()) shard_.groups.erase(tid_);
+    if (std::exchange(group_, nullptr)->empty()) shard_.groups.erase(tid_);
     if (shard_.spare_lists.size() == shard_.spare_lists.capacity()) return;
     holder_.locks.clear();
     clear_for_reuse(holder_.tables);
@@ -232,11 +259,13 @@ void HandlerTurns::Handler::end() {
 
 void HandlerTurns::Handler::give_up_turns() {
     if (has_ended_) return;
-    const std::lock_guard guard(shard_.mutex);
-    if (!has_ended_) release_turns();
+    Guard guard(shard_);
+    if (!has_ended_) release_turns(guard);
 }
 
-void HandlerTurns::Handler::release_turns() {
+void HandlerTurns::Handler::release_turns(Guard& guard) {
+    if (group_->has_queues()) guard.lock_queues();
+    if (group_ == nullptr) return;  // Another thread has ended the handler meanwhile.
     TurnGroup::Sends sends;
     group_->release(holder_, caller_, sends);
     turns_.send(tid_, sends);
@@ -244,118 +273,123 @@ void HandlerTurns::Handler::release_turns() {
 
 // --- Waiting ------------------------------------------------------------------------------------
 
+// The handler and its group exist as long as the request has no verdict.
+class HandlerTurns::Request final : public LockRequest {
+  public:
+    Request(Handler& handler, const void* table, Lock lock, const Next& next)
+        : LockRequest(handler.group_->queue_for(table), {{}, handler.tid_}, std::move(lock),
+                      handler.turns_.host_.deadlocks(), handler.turns_.host_.waits(), next),
+          turns_(handler.turns_),
+          handler_(handler),
+          progress_(handler.group_->progress()) {}
+
+  private:
+    using Clock = Executor::Clock;
+
+    void check(LockQueue::Guard& guard) override {
+        const Tid& tid = waiter().age.tid;
+        const char* why = kEndedWhileWaiting;
+        if (turns_.host_.is_undecided(tid)) {
+            why = find_deadlock(turns_.host_.time_left(tid));
+            if (why == nullptr) return;
+            turns_.note_deadlock(handler_.holder_.began_us, Serial::all);
+        }
+        guard.unlock();
+        turns_.abort(tid, why);
+    }
+
+    // Returns the cause, or null.
+    const char* find_deadlock(std::chrono::milliseconds time_left) {
+        if (!LockQueue::cycle_through(waiter()).empty()) return kCycleAtOneNode;
+        const std::lock_guard guard(handler_.shard_.mutex);
+        const std::chrono::milliseconds stalled = measure_stall();
+        std::vector<TurnHolder*> blockers;
+        for (const uint64_t id : waiter().table.handlers_for(waiter()))
+            blockers.push_back(handler_.group_->find(id));
+        probe(blockers);
+        if (handler_.serial_ == Serial::all) return nullptr;  // A retry would be the same.
+        if (stalled >= kPatienceOfUnknownCall &&
+            handler_.holder_.lineage.contains(Lineage::kUnknownHandler) &&
+            std::ranges::any_of(blockers, [](auto* one) { return !one->neighbours.empty(); }))
+            return kCycleThroughThread;
+        if (stalled < std::max(time_left, DeadlockDetector::kRepeatInterval)) return nullptr;
+        turns_.note_stall(handler_.holder_.name);
+        for (const TurnHolder* blocker : blockers) turns_.note_stall(blocker->name);
+        return kStalled;
+    }
+
+    // Returns how long no handler has returned. A pause of the process does not count.
+    std::chrono::milliseconds measure_stall() {
+        const Clock::time_point before = std::exchange(checked_at_, turns_.host_.waits().now());
+        stalled_ +=
+            std::min<Clock::duration>(checked_at_ - before, DeadlockDetector::kRepeatInterval);
+        const uint64_t progress = handler_.group_->progress();
+        if (std::exchange(progress_, progress) != progress) stalled_ = {};
+        return std::chrono::floor<std::chrono::milliseconds>(stalled_);
+    }
+
+    // Many requests for one holder share a probe.
+    void probe(const std::vector<TurnHolder*>& blockers) {
+        TurnGroup::Sends sends;
+        for (TurnHolder* const blocker : blockers) {
+            if (checked_at_ < blocker->probed_at + DeadlockDetector::kRepeatInterval / 2) continue;
+            blocker->probed_at = checked_at_;
+            handler_.group_->follow({{blocker->id}}, turns_.host_.id(), sends);
+        }
+        turns_.send(handler_.tid_, sends);
+    }
+
+    HandlerTurns& turns_;
+    Handler& handler_;
+    uint64_t progress_;
+    Clock::time_point checked_at_ = turns_.host_.waits().now();
+    Clock::duration stalled_{0};
+};
+
+bool HandlerTurns::Handler::try_acquire(LockQueue::Waiter& waiter) const {
+    waiter.handler = &holder_;
+    return waiter.table.covers(waiter.owner(), waiter.lock) || waiter.table.try_acquire(waiter);
+}
+
 bool HandlerTurns::Handler::try_take_turn(const void* table, const LockView& lock) {
-    const std::lock_guard guard(shard_.mutex);
-    return !holder_.takes_turns || group_->try_grant(holder_, table, lock);
+    Guard guard(shard_);
+    if (!holder_.takes_turns || group_->try_list(holder_, table, lock)) return true;
+    const Lock wanted = lock.to_lock();
+    guard.lock_queues();
+    if (!holder_.takes_turns) return true;
+    LockQueue::Waiter waiter{group_->queue_for(table), {{}, tid_}, wanted, nullptr, {}};
+    return try_acquire(waiter);
+}
+
+std::shared_ptr<HandlerTurns::Request> HandlerTurns::Handler::enqueue(
+    const void* table, Lock lock, const detail::SteppedWait::Next& next) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
+    Guard guard(shard_);
+    guard.lock_queues();
+    if (!holder_.takes_turns) return nullptr;
+    CNB_CHECK(holder_.has_asked, {"handler", holder_.id});
+    auto request = std::make_shared<Request>(*this, table, std::move(lock), next);
+    LockQueue::Waiter& waiter = request->waiter();
+    if (try_acquire(waiter)) return nullptr;
+    waiter.table.enqueue(waiter);
+    if (const std::optional<Error>& failure = group_->failure())
+        waiter.table.withdraw(waiter, *failure);
+    else if (!LockQueue::cycle_through(waiter).empty())
+        waiter.wake();
+    return request;
 }
 
 Result<void> HandlerTurns::Handler::take_turn(const void* table, const LockView& lock) {
     if (try_take_turn(table, lock)) return {};
-    announce_blocking();
-    std::condition_variable_any woken;
-    Watch watch{lock.to_lock(), {holder_, table, watch.lock}};
-    watch.waiter.on_verdict = [&] { woken.notify_one(); };
-    Guard guard(shard_.mutex);
-    enqueue(watch, guard);
-    while (!woken.wait_for(guard, kTurnCheckInterval,
-                           [&] { return watch.waiter.verdict.has_value(); }))
-        check(watch, guard);
-    return std::move(watch.waiter.verdict).value();
+    const auto request = enqueue(table, lock.to_lock(), nullptr);
+    return request ? request->sleep() : Result<void>();
 }
 
-// The task for its next check owns it until the verdict.
-struct HandlerTurns::Handler::Unattended {
-    Unattended(Handler& handler, const void* table, const Lock& lock, const detail::Waits& tasks)
-        : owner(handler.owner_.lock()),
-          waits(tasks),
-          watch{lock, {handler.holder_, table, watch.lock}} {}
-
-    const std::shared_ptr<void> owner;
-    const detail::Waits& waits;
-    Watch watch;
-};
-
-detail::SteppedWait::Withdraw HandlerTurns::Handler::await_turn(const void* table, const Lock& lock,
-                                                                const detail::Waits& waits,
-                                                                detail::SteppedWait::Next next) {
-    const auto wait = std::make_shared<Unattended>(*this, table, lock, waits);
-    TurnWaiter& waiter = wait->watch.waiter;
-    waiter.on_verdict = [&waits, &waiter, next = std::move(next)]() mutable {
-        waits.run_soon(
-            [next = std::move(next), verdict = waiter.verdict.value()] { next(verdict); });
-    };
-    Guard guard(shard_.mutex);
-    enqueue(wait->watch, guard);
-    check_later(wait);
-    return [this, wait](const Error& error) {
-        const std::lock_guard again(shard_.mutex);
-        if (!wait->watch.waiter.verdict) group_->withdraw(wait->watch.waiter, error);
-    };
-}
-
-void HandlerTurns::Handler::check_later(const std::shared_ptr<Unattended>& wait) {
-    if (wait->watch.waiter.verdict) return;
-    wait->waits.run_at(wait->waits.now() + kTurnCheckInterval, [this, wait] {
-        Guard guard(shard_.mutex);
-        if (!wait->watch.waiter.verdict) check(wait->watch, guard);
-        check_later(wait);
-    });
-}
-
-// The group exists as long as the waiter has no verdict.
-void HandlerTurns::Handler::enqueue(Watch& watch, Guard& guard) {
-    TurnWaiter& waiter = watch.waiter;
-    if (!holder_.takes_turns ||
-        group_->try_grant(holder_, waiter.table, LockView::of(watch.lock.keys, watch.lock.mode)))
-        waiter.verdict.emplace();
-    else
-        group_->enqueue(waiter);
-    if (waiter.verdict) return waiter.on_verdict();
-    watch.progress = group_->progress();
-    if (group_->waits_for_itself(waiter)) give_up(kCycleAtOneNode, guard);
-}
-
-void HandlerTurns::Handler::give_up(const char* why, Guard& guard) {
-    turns_.note_deadlock(holder_.began_us, Serial::all);
-    turns_.abort(tid_, why, guard);
-}
-
-void HandlerTurns::Handler::check(Watch& watch, Guard& guard) {
-    guard.unlock();
-    const bool is_undecided = turns_.host_.is_undecided(tid_);
-    const std::chrono::milliseconds time_left = turns_.host_.time_left(tid_);
-    guard.lock();
-    if (watch.waiter.verdict) return;
-    if (!is_undecided) return turns_.abort(tid_, kEndedWhileWaiting, guard);
-    const bool has_advanced =
-        std::exchange(watch.progress, group_->progress()) != group_->progress();
-    watch.stalled = has_advanced ? std::chrono::milliseconds() : watch.stalled + kTurnCheckInterval;
-    const std::vector<TurnHolder*> blockers = group_->blockers_of(watch.waiter);
-    probe(blockers);
-    if (serial_ != Serial::all) {  // Otherwise neither suspicion would change the next retry.
-        if (watch.stalled >= kPatienceOfUnknownCall &&
-            holder_.lineage.contains(Lineage::kUnknownHandler) &&
-            std::ranges::any_of(blockers, [](auto* one) { return !one->neighbours.empty(); }))
-            return give_up(kCycleThroughThread, guard);
-        if (watch.stalled >= time_left) {
-            turns_.note_stall(holder_.name);
-            for (const TurnHolder* blocker : blockers) turns_.note_stall(blocker->name);
-            return give_up(kStalled, guard);
-        }
-    }
-    if (group_->waits_for_itself(watch.waiter)) give_up(kCycleAtOneNode, guard);
-}
-
-// Many waiters for one holder share a probe.
-void HandlerTurns::Handler::probe(const std::vector<TurnHolder*>& blockers) {
-    const auto now = std::chrono::steady_clock::now();
-    TurnGroup::Sends sends;
-    for (TurnHolder* const blocker : blockers) {
-        if (now < blocker->probed_at + kTurnCheckInterval) continue;
-        blocker->probed_at = now;
-        group_->follow({{blocker->id}}, turns_.host_.id(), sends);
-    }
-    turns_.send(tid_, sends);
+detail::SteppedWait::Withdraw HandlerTurns::Handler::await_turn(
+    const void* table, const Lock& lock, const detail::SteppedWait::Next& next) {
+    if (const auto request = enqueue(table, lock, next)) return request->withdrawal();
+    turns_.host_.waits().run_soon([next] { next({}); });
+    return [](const Error&) {};
 }
 
 }  // namespace cinnabar

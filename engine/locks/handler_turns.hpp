@@ -7,12 +7,14 @@
 // at another node, until a message says that the parent has returned. The owner's calls have no
 // parent, so they cause no message.
 //
-// A cycle of waits at one node is found at once, and one through other nodes by a probe. One
-// through a mutex or a thread of the program is suspected when no handler has returned for some
-// time. Each dooms the transaction, and the node remembers that for its retry.
+// Handlers that compete are owners in the waits-for graph of the locks (lock_queue.hpp), which
+// finds a cycle at one node at once. One through other nodes is found by the probe of
+// release 0.4.0. One through a mutex or a thread of the program is suspected when no handler has
+// returned for some time. Each dooms the transaction, and the node remembers that for its retry.
 //
-// Any thread may call any method. A shard's mutex is held during Host::send, to keep the messages
-// in order, and during no other call of the node.
+// Any thread may call any method. LockQueue::lock() is taken before a shard's mutex. Both may be
+// held during Host::send, to keep the messages in order. The node's mutex is not taken under a
+// shard's.
 #pragma once
 
 #include <atomic>
@@ -33,6 +35,8 @@
 
 namespace cinnabar {
 
+class DeadlockDetector;
+
 class HandlerTurns {
   public:
     class Handler;
@@ -40,6 +44,8 @@ class HandlerTurns {
     class Host {
       public:
         virtual NodeId id() const = 0;
+        virtual const detail::Waits& waits() const = 0;
+        virtual DeadlockDetector& deadlocks() const = 0;
         virtual bool is_undecided(const Tid& tid) const = 0;
         virtual std::chrono::milliseconds time_left(const Tid& tid) const = 0;
         virtual void doom(const Tid& tid) const = 0;
@@ -62,7 +68,8 @@ class HandlerTurns {
     void on_probe(NodeId from, const Tid& tid, DeadlockProbe probe);
 
   private:
-    using Guard = std::unique_lock<SpinningMutex>;
+    class Guard;
+    class Request;
     struct Shard {
         SpinningMutex mutex;
         TidMap<TurnGroup> groups;
@@ -75,7 +82,7 @@ class HandlerTurns {
     enum class Serial : uint8_t { none, siblings, all };
 
     void send(const Tid& tid, const TurnGroup::Sends& sends) const;
-    void abort(const Tid& tid, const std::string& why, Guard& guard);
+    void abort(const Tid& tid, std::string_view why);
     void sweep(Shard& shard, Guard& guard);
     Serial serial_of(const TurnHolder& handler);
     void note_deadlock(uint64_t began_us, Serial serial);
@@ -127,8 +134,6 @@ class HandlerTurns::Handler {
     Result<void> attach();
     // Returns the turn that attach() takes, in the table null.
     std::optional<Lock> first_turn() const;
-    // await_turn() needs something that keeps this object alive. Set it before the handler begins.
-    void set_owner(std::weak_ptr<void> owner) { owner_ = std::move(owner); }
     // Returns null unless the calling thread works for a handler of this transaction.
     static Handler* current(const Tid& tid) {
         Handler* const handler = of_this_thread;
@@ -142,32 +147,20 @@ class HandlerTurns::Handler {
     Result<void> take_turn(const void* table, const LockView& lock);
     // The same, but returns false where that would wait.
     bool try_take_turn(const void* table, const LockView& lock);
-    // The same as a step of a wait without a thread.
+    // After that has failed, this waits without a thread. Keep the result until `next` is called.
     detail::SteppedWait::Withdraw await_turn(const void* table, const Lock& lock,
-                                             const detail::Waits& waits,
-                                             detail::SteppedWait::Next next);
+                                             const detail::SteppedWait::Next& next);
     // Passes its turns on, and takes no more.
     void give_up_turns();
 
   private:
     friend class HandlerTurns;
 
-    // A waiter, and what its checks for a deadlock have seen.
-    struct Watch {
-        Lock lock;
-        TurnWaiter waiter;
-        uint64_t progress = 0;
-        std::chrono::milliseconds stalled{0};
-    };
-    struct Unattended;
-
-    // The caller of these holds the shard's mutex.
-    void release_turns();
-    void enqueue(Watch& watch, Guard& guard);
-    void check(Watch& watch, Guard& guard);
-    void check_later(const std::shared_ptr<Unattended>& wait);
-    void give_up(const char* why, Guard& guard);
-    void probe(const std::vector<TurnHolder*>& blockers);
+    void release_turns(Guard& guard);
+    bool try_acquire(LockQueue::Waiter& waiter) const;
+    // Returns null if the handler has its turn without a wait.
+    std::shared_ptr<Request> enqueue(const void* table, Lock lock,
+                                     const detail::SteppedWait::Next& next);
 
     static constinit thread_local Handler* of_this_thread;
 
@@ -178,7 +171,6 @@ class HandlerTurns::Handler {
     const size_t depth_;
     Serial serial_ = Serial::none;
     std::atomic<bool> has_ended_ = false;
-    std::weak_ptr<void> owner_;
     // The shard's mutex guards the rest.
     TurnGroup* group_ = nullptr;
     TurnHolder holder_;

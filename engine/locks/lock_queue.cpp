@@ -116,8 +116,8 @@ void LockQueue::dismiss(Waiter& waiter, Result<void> verdict) {
 template <class Visit>
 bool LockQueue::any_blocker(const Waiter& waiter, const Visit& visit) const {
     const Tid& tid = waiter.age.tid;
-    if (granted_.any_conflict(waiter.lock, [&](const Tid& holder) {
-            return holder != tid && visit(owners_.at(holder).age);
+    if (granted_.any_conflict(waiter.lock, [&](const OwnerId& holder) {
+            return waiter.owner().competes_with(holder) && visit(holder);
         }))
         return true;
     if (waiter.skips_queue) return false;
@@ -131,7 +131,7 @@ bool LockQueue::any_blocker(const Waiter& waiter, const Visit& visit) const {
             if (earlier.arrival > waiter.arrival || earlier.age.tid == tid ||
                 !conflict(earlier.lock.mode, waiter.lock.mode))
                 continue;
-            if (visit(earlier.age)) return true;
+            if (visit(earlier.owner())) return true;
             // That request leads to all earlier ones, so a line has a linear number of edges.
             if (!earlier.skips_queue && earlier.lock.mode == LockMode::exclusive) break;
         }
@@ -148,8 +148,8 @@ std::vector<LockQueue::Age> LockQueue::holders_for(const Waiter& waiter) const {
     std::unordered_set<const RequestsByArrival*> seen{&requests_like(waiter)};
     while (!unvisited.empty()) {
         const Waiter& request = *unvisited.extract(std::prev(unvisited.end())).mapped();
-        granted_.any_conflict(request.lock, [&](const Tid& holder) {
-            if (holder != waiter.age.tid) holders.push_back(owners_.at(holder).age);
+        granted_.any_conflict(request.lock, [&](const OwnerId& holder) {
+            if (holder.tid != waiter.age.tid) holders.push_back(owners_.at(holder).age);
             return false;
         });
         if (request.skips_queue) continue;
@@ -170,45 +170,69 @@ std::vector<LockQueue::Age> LockQueue::holders_for(const Waiter& waiter) const {
     return holders;
 }
 
+std::vector<uint64_t> LockQueue::handlers_for(const Waiter& waiter) const {
+    CNB_CHECK(waiter.handler != nullptr);
+    std::vector<uint64_t> handlers;
+    any_blocker(waiter, [&](const OwnerId& blocker) {
+        handlers.push_back(blocker.handler->id);
+        return false;
+    });
+    return handlers;
+}
+
+std::vector<LockQueue::Waiter*> LockQueue::waiters_of(const Tid& tid) const {
+    std::vector<Waiter*> waiters;
+    for (auto [entry, last] = graph_.waiters.equal_range(tid); entry != last; ++entry)
+        if (&entry->second->table == this) waiters.push_back(entry->second);
+    return waiters;
+}
+
 // Returns whether `from` waits for the goal, directly or not.
-bool LockQueue::reaches(Waiter& from, Search& search, const Tid& goal) const {
+bool LockQueue::reaches(Waiter& from, Search& search, const OwnerId& goal) const {
     search.path.push_back(&from);
-    const bool is_found = from.table.any_blocker(from, [&](const Age& blocker) {
-        if (blocker.tid == goal) return true;
-        if (!search.seen.insert(blocker.tid).second) return false;
+    const bool is_found = from.table.any_blocker(from, [&](const OwnerId& blocker) {
+        if (blocker.includes(goal)) return true;
+        if (!search.seen.insert(blocker).second) return false;
         const auto [first, last] = graph_.waiters.equal_range(blocker.tid);
-        return std::any_of(first, last,
-                           [&](const auto& next) { return reaches(*next.second, search, goal); });
+        return std::any_of(first, last, [&](const auto& next) {
+            // All nodes of a cycle of handlers must learn of it, so that is left to a probe.
+            if (from.handler != nullptr && next.second->observer != from.observer) return false;
+            return blocker.includes(next.second->owner()) && reaches(*next.second, search, goal);
+        });
     });
     if (!is_found) search.path.pop_back();
     return is_found;
 }
 
 bool LockQueue::is_blocked(const Waiter& waiter) const {
-    return any_blocker(waiter, [](const Age&) { return true; });
+    return any_blocker(waiter, [](const OwnerId&) { return true; });
 }
 
 // Queueing such a transaction after the requests that wait for it would be a needless deadlock.
 bool LockQueue::is_awaited(const Tid& tid) const {
-    if (waiting_ == 0 || !owners_.contains(tid)) return false;
+    if (waiting_ == 0 || !owners_.contains({tid})) return false;
     const auto waits_for_it = [&](const Lines::value_type& line) {
         const LockMode mode =
             line.second.exclusive.empty() ? LockMode::shared : LockMode::exclusive;
         return granted_.any_conflict({line.first, mode},
-                                     [&](const Tid& holder) { return holder == tid; });
+                                     [&](const OwnerId& holder) { return holder.tid == tid; });
     };
     return std::ranges::any_of(key_lines_, waits_for_it) ||
            std::ranges::any_of(range_lines_, waits_for_it);
 }
 
+std::vector<LockQueue::Waiter*> LockQueue::cycle_through(Waiter& waiter) {
+    Search cycle;
+    if (!waiter.verdict && waiter.may_be_in_cycle)
+        waiter.may_be_in_cycle = waiter.table.reaches(waiter, cycle, waiter.owner());
+    return std::move(cycle.path);
+}
+
 void LockQueue::break_deadlocks(Waiter& waiter) {
-    while (!waiter.verdict && waiter.may_be_in_cycle) {
-        Search cycle;
-        waiter.may_be_in_cycle = waiter.table.reaches(waiter, cycle, waiter.age.tid);
-        if (!waiter.may_be_in_cycle) return;
+    for (auto cycle = cycle_through(waiter); !cycle.empty(); cycle = cycle_through(waiter)) {
         Waiter* victim = &waiter;
         std::string members;
-        for (Waiter* member : cycle.path) {
+        for (Waiter* member : cycle) {
             if (member->age.may_be_younger_than(victim->age)) victim = member;
             members += (members.empty() ? "" : ", ") + text_of(member->age.tid);
         }
@@ -219,18 +243,21 @@ void LockQueue::break_deadlocks(Waiter& waiter) {
 
 // --- Granting and refusing ----------------------------------------------------------------------
 
-void LockQueue::grant(const Age& age, const Lock& lock) {
-    Owner& owner = owners_[age.tid];
+void LockQueue::grant(const Age& age, const Lock& lock, const NestedOwner* handler) {
+    const OwnerId id{age.tid, handler};
+    Owner& owner = owners_[id];
     owner.age = age;
     owner.locks.push_back(lock);
-    granted_.add(age.tid, lock);
+    granted_.add(id, lock);
     any_line(lock.keys, [&](const Line& line) {
-        if (Observer* const observer = line.waiters.front()->observer) observer->on_new_holder(age);
+        Observer* const observer = line.waiters.front()->observer;
+        if (observer != nullptr && handler == nullptr) observer->on_new_holder(age);
         return true;
     });
-    // If the transaction waits in another thread, its new lock may have closed a cycle.
+    // If the owner waits in another thread, its new lock may have closed a cycle.
     const auto [first, last] = graph_.waiters.equal_range(age.tid);
     for (auto other = first; other != last; ++other) {
+        if (!id.includes(other->second->owner())) continue;
         other->second->may_be_in_cycle = true;
         other->second->wake();
     }
@@ -263,7 +290,7 @@ void LockQueue::grant_in(const Line& line) {
         } else {
             Waiter& chosen = choose_for_turn_of(waiter);
             dismiss(chosen, {});
-            grant(chosen.age, chosen.lock);
+            grant(chosen.age, chosen.lock, chosen.handler);
             if (&chosen != &waiter) return;
         }
     }
@@ -276,7 +303,8 @@ LockQueue::Waiter& LockQueue::choose_for_turn_of(Waiter& next) const {
     Waiter& preferred = *next.line->preferred.begin()->second;
     const Tid& tid = preferred.age.tid;
     if (graph_.waiters.count(tid) > 1 ||
-        granted_.any_conflict(preferred.lock, [&](const Tid& holder) { return holder != tid; }))
+        granted_.any_conflict(preferred.lock,
+                              [&](const OwnerId& holder) { return holder.tid != tid; }))
         return next;
     ++next.times_passed;
     return preferred;
@@ -291,31 +319,45 @@ void LockQueue::abort(Waiter& victim, const std::string& why) {
 // --- The interface ------------------------------------------------------------------------------
 
 bool LockQueue::try_acquire(Waiter& waiter) {
-    waiter.skips_queue = is_awaited(waiter.age.tid);
+    waiter.skips_queue = waiter.handler != nullptr || is_awaited(waiter.age.tid);
     waiter.arrival = ++arrivals_;
     const bool is_free = !is_blocked(waiter);
-    if (is_free) grant(waiter.age, waiter.lock);
+    if (is_free) grant(waiter.age, waiter.lock, waiter.handler);
     return is_free;
 }
 
 void LockQueue::withdraw(Waiter& waiter, const Error& error) {
     dismiss(waiter, fail(error));
-    grant_waiters({&waiter.lock, 1});
+    // No request queues after a turn.
+    if (waiter.handler == nullptr) grant_waiters({&waiter.lock, 1});
+}
+
+std::vector<Lock> LockQueue::take_locks_of(const OwnerId& id) {
+    auto owner = owners_.extract(id);
+    std::vector<Lock> locks = owner ? std::move(owner.mapped().locks) : std::vector<Lock>();
+    for (const Lock& lock : locks) granted_.remove(id, lock.keys);
+    return locks;
+}
+
+void LockQueue::pass_on(const OwnerId& handler, const NestedOwner* heir) {
+    for (Waiter* const waiter : waiters_of(handler.tid))
+        if (waiter->owner() == handler) dismiss(*waiter, {});
+    const std::vector<Lock> turns = take_locks_of(handler);
+    for (const Lock& turn : turns)
+        if (heir != nullptr && !covers({handler.tid, heir}, turn))
+            grant({{}, handler.tid}, turn, heir);
+    grant_waiters(turns);
 }
 
 void LockQueue::release(const Tid& tid) {
-    auto owner = owners_.extract(tid);
-    std::vector<Lock> freed = owner ? std::move(owner.mapped().locks) : std::vector<Lock>();
-    for (const Lock& lock : freed) granted_.remove(tid, lock.keys);
-    for (auto [entry, last] = graph_.waiters.equal_range(tid); entry != last;) {
-        Waiter& waiter = *entry++->second;
-        if (&waiter.table != this) continue;
-        freed.push_back(waiter.lock);
+    std::vector<Lock> freed = take_locks_of({tid});
+    for (Waiter* const waiter : waiters_of(tid)) {
+        freed.push_back(waiter->lock);
         std::string why = "transaction " + text_of(tid) +
                           " ended while it waited for a lock, by its deadline or its owner";
-        if (const std::vector<Age> holders = holders_for(waiter); !holders.empty())
+        if (const std::vector<Age> holders = holders_for(*waiter); !holders.empty())
             why += "; it waited for transaction " + text_of(holders.front().tid);
-        dismiss(waiter, fail(Errc::aborted, std::move(why)));
+        dismiss(*waiter, fail(Errc::aborted, std::move(why)));
     }
     grant_waiters(freed);
 }

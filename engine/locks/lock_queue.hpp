@@ -8,6 +8,9 @@
 // One exception keeps chains of waits short, as in contention-aware scheduling (Tian and others,
 // 2018): a freed lock goes first to a transaction that holds a contended one. The first of a line
 // lets only a few others pass like that.
+//
+// The turns of handlers (handler_turns.hpp) are locks in such tables too. They skip the queue,
+// because a call must not wait for a request that waits for its caller.
 #pragma once
 
 #include <chrono>
@@ -21,6 +24,7 @@
 
 #include "base/spinning_mutex.hpp"
 #include "locks/granted_locks.hpp"
+#include "locks/lock_owner.hpp"
 #include "locks/lock_probe.hpp"
 #include "wait/completion.hpp"
 
@@ -50,6 +54,7 @@ class LockQueue {
         std::function<void()> wake;                // It is called under the mutex.
         std::optional<Result<void>> verdict = {};  // Set when it leaves the queue.
         bool blocks_thread = false;
+        const NestedOwner* handler = nullptr;  // It is set if the lock is a turn.
 
         bool skips_queue = false;
         uint64_t arrival = 0;
@@ -57,6 +62,8 @@ class LockQueue {
         Line* line = nullptr;  // Null until it is in the queue.
         std::list<Waiter*>::iterator place = {};
         bool may_be_in_cycle = false;  // Otherwise the graph need not be searched.
+
+        OwnerId owner() const { return {age.tid, handler}; }
     };
     struct Line {
         std::list<Waiter*> waiters;  // The oldest is first. A line is never empty.
@@ -88,17 +95,23 @@ class LockQueue {
         Wakeups sleepers_;
     };
     static Mutex& mutex();
-    static std::unique_lock<Mutex> lock() { return std::unique_lock(mutex()); }
+    using Guard = std::unique_lock<Mutex>;
+    static Guard lock() { return Guard(mutex()); }
 
     // Grants the lock and returns true if nothing blocks it.
     bool try_acquire(Waiter& waiter);
     // Call it right after try_acquire() has failed. No allocation in it may throw.
     void enqueue(Waiter& waiter);
-    // Call it for a request in the queue: at first, and whenever it is woken without a verdict.
+    // Call one of these for a request in the queue: at first, and whenever it is woken without a
+    // verdict. The first returns the requests of a cycle, and the second aborts the youngest.
+    static std::vector<Waiter*> cycle_through(Waiter& waiter);
     static void break_deadlocks(Waiter& waiter);
     // Returns the other transactions whose locks block the request, or a request before it that it
     // must wait for. It is granted only after all of them have ended, unless a request leaves.
     std::vector<Age> holders_for(const Waiter& waiter) const;
+    // Returns the handlers whose turns block a request for a turn.
+    std::vector<uint64_t> handlers_for(const Waiter& waiter) const;
+    std::vector<Waiter*> waiters_of(const Tid& tid) const;
     // The request's transaction holds a contended lock. It grants nothing.
     static void prefer(Waiter& waiter);
     // Ends the request as the victim of a deadlock.
@@ -107,11 +120,15 @@ class LockQueue {
     void withdraw(Waiter& waiter, const Error& error);
     std::chrono::milliseconds patience() const { return patience_; }
     // Grants the lock, whatever conflicts with it.
-    void grant(const Age& age, const Lock& lock);
+    void grant(const Age& age, const Lock& lock, const NestedOwner* handler = nullptr);
     // Releases the transaction's locks, and ends its waits.
     void release(const Tid& tid);
+    // Passes a handler's turns to its heir, if it has one. Its own waits end with success.
+    void pass_on(const OwnerId& handler, const NestedOwner* heir);
 
-    bool covers(const Tid& tid, const Lock& lock) const { return granted_.covers(tid, lock); }
+    bool covers(const OwnerId& owner, const Lock& lock) const {
+        return granted_.covers(owner, lock);
+    }
     size_t waiting() const { return waiting_; }
 
   private:
@@ -129,10 +146,10 @@ class LockQueue {
         }
     };
     using Lines = std::map<KeyRange, Line, ByKeys>;
-    // A search of the graph. `path` leads from its start to the last visited transaction.
+    // A search of the graph. `path` leads from its start to the last visited owner.
     struct Search {
         std::vector<Waiter*> path = {};
-        std::unordered_set<Tid> seen = {};
+        std::unordered_set<OwnerId, OwnerId::Hash> seen = {};
     };
 
     Lines& lines_for(const KeyRange& keys);
@@ -140,9 +157,10 @@ class LockQueue {
     bool any_line(const KeyRange& keys, const Visit& visit) const;
     template <class Visit>
     bool any_blocker(const Waiter& waiter, const Visit& visit) const;
-    bool reaches(Waiter& from, Search& search, const Tid& goal) const;
+    bool reaches(Waiter& from, Search& search, const OwnerId& goal) const;
     bool is_blocked(const Waiter& waiter) const;
     bool is_awaited(const Tid& tid) const;
+    std::vector<Lock> take_locks_of(const OwnerId& id);
     void grant_waiters(std::span<const Lock> freed);
     void grant_in(const Line& line);
     Waiter& choose_for_turn_of(Waiter& next) const;
@@ -150,8 +168,8 @@ class LockQueue {
 
     const std::chrono::milliseconds patience_;
     Graph& graph_;
-    GrantedLocks<Tid> granted_;
-    std::unordered_map<Tid, Owner> owners_;
+    GrantedLocks<OwnerId> granted_;
+    std::unordered_map<OwnerId, Owner, OwnerId::Hash> owners_;
     Lines key_lines_, range_lines_;  // The first are for single keys.
     size_t waiting_ = 0;
     uint64_t arrivals_ = 0;

@@ -4,13 +4,14 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "base/memory_shortage.hpp"
 
 namespace cinnabar {
 
 namespace {
 
-// Without the index, a holder's list also grows with each repeated request.
-constexpr size_t kUnindexedTurnsMax = size_t{1} << 16;
+// A holder's list also grows with each repeated request.
+constexpr size_t kListedTurnsMax = size_t{1} << 16;
 
 template <class T>
 bool is_in(const std::vector<T>& set, const T& element) {
@@ -31,11 +32,6 @@ void add_turn(TurnHolder& holder, const void* table, const LockView& lock) {
     holder.tables.push_back(table);
 }
 
-// A handler is taken to wait for the calls that it has made.
-bool is_or_descends_from(const TurnHolder& holder, uint64_t id) {
-    return holder.id == id || holder.lineage.contains(id);
-}
-
 Lineage lineage_of_child(TurnHolder& handler, NodeId callee) {
     add_to(handler.neighbours, callee);
     Lineage lineage = handler.lineage;
@@ -45,23 +41,11 @@ Lineage lineage_of_child(TurnHolder& handler, NodeId callee) {
 
 }  // namespace
 
-bool Lineage::contains(uint64_t handler) const {
-    return is_in(ancestors, handler);
-}
-
-void Lineage::add(uint64_t handler) {
-    if (contains(handler)) return;
-    if (ancestors.size() < kAncestorsMax)
-        ancestors.push_back(handler);
-    else
-        is_complete = false;
-}
-
 // --- Holders ------------------------------------------------------------------------------------
 
 void TurnGroup::clear() {
-    CNB_CHECK(holders_.empty() && waiters_.empty(), {"holders", holders_.size()});
-    granted_.clear();
+    CNB_CHECK(holders_.empty(), {"holders", holders_.size()});
+    queues_.clear();
     progress_ = 0;
     failure_.reset();
 }
@@ -71,7 +55,8 @@ TurnHolder* TurnGroup::find(uint64_t id) const {
     return found == holders_.end() ? nullptr : *found;
 }
 
-void TurnGroup::add(TurnHolder& handler, NodeId caller) {
+void TurnGroup::add(const Tid& tid, TurnHolder& handler, NodeId caller) {
+    tid_ = tid;
     handler.parent = handler.lineage.parent();
     // It must not wait for an ancestor that it cannot name: a handler here whose call has come
     // straight back, or a handler at a node before its caller.
@@ -112,90 +97,50 @@ Lineage TurnGroup::lineage_of_call(TurnHolder* handler, NodeId callee) {
 
 // --- Granting and waiting -----------------------------------------------------------------------
 
-template <class Visit>
-bool TurnGroup::any_blocker(const TurnWaiter& waiter, const Visit& visit) const {
-    const auto table = granted_.find(waiter.table);
-    const TurnHolder& own = waiter.holder;
-    return table != granted_.end() && table->second.any_conflict(waiter.lock, [&](TurnHolder* one) {
-        return one != &own && !own.descends_from(*one) && !one->descends_from(own) && visit(*one);
-    });
-}
-
-std::vector<TurnHolder*> TurnGroup::blockers_of(const TurnWaiter& waiter) const {
-    std::vector<TurnHolder*> blockers;
-    any_blocker(waiter, [&](TurnHolder& blocker) {
-        add_to(blockers, &blocker);
-        return false;
-    });
-    return blockers;
-}
-
-void TurnGroup::index_turns(TurnHolder& holder) {
-    for (; holder.indexed < holder.tables.size(); ++holder.indexed)
-        granted_[holder.tables[holder.indexed]].add(&holder,
-                                                    holder.locks[holder.indexed].to_lock());
-}
-
-bool TurnGroup::try_grant(TurnHolder& holder, const void* table, const LockView& lock) {
+bool TurnGroup::try_list(TurnHolder& holder, const void* table, const LockView& lock) {
+    const auto needs_queue = [&](const TurnHolder* other) {
+        return !holder.is_related_to(*other) || other->tables.size() >= kListedTurnsMax;
+    };
+    holder.has_asked = true;
+    if (has_queues() || std::ranges::any_of(holders_, needs_queue)) return false;
     const size_t count = holder.tables.size();
-    if (holders_.size() == 1 && count < kUnindexedTurnsMax) {
-        if (count == 0 || holder.tables.back() != table || !holder.locks[count - 1].covers(lock))
-            add_turn(holder, table, lock);
-        return true;
-    }
-    index_turns(*holders_.front());  // No other holder can have been alone.
-    const Lock wanted = lock.to_lock();
-    if (granted_[table].covers(&holder, wanted)) return true;
-    if (any_blocker({holder, table, wanted}, [](const TurnHolder&) { return true; })) return false;
-    add_turn(holder, table, lock);
-    index_turns(holder);
+    if (count == 0 || holder.tables.back() != table || !holder.locks[count - 1].covers(lock))
+        add_turn(holder, table, lock);
     return true;
 }
 
-template <class Test>
-void TurnGroup::dismiss(const Test& test, const Result<void>& verdict) {
-    waiters_.remove_if([&](TurnWaiter* waiter) {
-        if (!test(*waiter)) return false;
-        waiter->verdict = verdict;
-        waiter->on_verdict();
-        return true;
-    });
+LockQueue& TurnGroup::queue_for(const void* table) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
+    const bool is_first = !has_queues();
+    LockQueue& queue = queues_.try_emplace(table, LockTable::kPatience).first->second;
+    if (!is_first) return queue;
+    for (TurnHolder* const holder : holders_) {
+        for (size_t i = 0; i < holder->tables.size(); ++i)
+            queue_for(holder->tables[i]).grant({{}, tid_}, holder->locks[i].to_lock(), holder);
+        holder->tables.clear();
+    }
+    return queue;
 }
 
-void TurnGroup::grant_waiters() {
-    dismiss(
-        [this](TurnWaiter& waiter) {
-            if (any_blocker(waiter, [](const TurnHolder&) { return true; })) return false;
-            add_turn(waiter.holder, waiter.table, LockView::of(waiter.lock.keys, waiter.lock.mode));
-            index_turns(waiter.holder);
-            return true;
-        },
-        {});
+std::vector<LockQueue::Waiter*> TurnGroup::waiters() const {
+    std::vector<LockQueue::Waiter*> all;
+    for (const auto& [table, queue] : queues_)
+        std::ranges::copy(queue.waiters_of(tid_), std::back_inserter(all));
+    return all;
 }
 
-void TurnGroup::enqueue(TurnWaiter& waiter) {
-    if (failure_)
-        waiter.verdict = fail(*failure_);
-    else
-        waiters_.push_back(&waiter);
-}
-
-void TurnGroup::withdraw(const TurnWaiter& waiter, const Error& error) {
-    dismiss([&](const TurnWaiter& one) { return &one == &waiter; }, fail(error));
-}
-
-void TurnGroup::fail_waiters(const Error& error) {
+bool TurnGroup::fail_waiters(const Error& error) {
+    if (failure_) return false;
     failure_ = error;
-    dismiss([](const TurnWaiter&) { return true; }, fail(error));
+    for (LockQueue::Waiter* const waiter : waiters()) waiter->table.withdraw(*waiter, error);
+    return true;
 }
 
 // --- Inheritance --------------------------------------------------------------------------------
 
 void TurnGroup::release(TurnHolder& handler, NodeId caller, Sends& sends) {
     handler.takes_turns = false;
-    if (!waiters_.empty())
-        dismiss([&](const TurnWaiter& waiter) { return &waiter.holder == &handler; }, {});
-    if (handler.tables.empty() && handler.keepers.empty()) return;
+    if (!std::exchange(handler.has_asked, false) && handler.keepers.empty()) return;
     pass_turns(handler,
                handler.parent == Lineage::kUnknownHandler
                    ? nearest_ancestor(handler)
@@ -234,23 +179,20 @@ TurnHolder* TurnGroup::heir_with_id(uint64_t id, const TurnHolder& child, NodeId
 }
 
 void TurnGroup::pass_turns(TurnHolder& holder, TurnHolder* heir, Sends& sends) {
-    for (size_t i = 0; i < holder.indexed; ++i)
-        granted_.at(holder.tables[i]).remove(&holder, holder.locks[i].to_lock().keys);
+    for (auto& [table, queue] : queues_) queue.pass_on({tid_, &holder}, heir);
     if (heir != nullptr) {
+        heir->has_asked = true;
         for (size_t i = 0; i < holder.tables.size(); ++i)
             add_turn(*heir, holder.tables[i], holder.locks[i]);
-        index_turns(*heir);
     }
     holder.tables.clear();
-    holder.indexed = 0;
     for (const NodeId keeper : std::exchange(holder.keepers, {})) {
         if (heir != nullptr) add_to(heir->keepers, keeper);
         sends.push_back({keeper, HandlerReturned{holder.id, heir != nullptr ? heir->id : 0}});
     }
-    if (!waiters_.empty()) grant_waiters();
 }
 
-bool TurnGroup::add_keeper(uint64_t handler, NodeId keeper) {
+bool TurnGroup::add_keeper(uint64_t handler, NodeId keeper) const {
     TurnHolder* const holder = find(handler);
     if (holder == nullptr || holder->is_proxy || !holder->takes_turns) return false;
     add_to(holder->keepers, keeper);
@@ -276,26 +218,18 @@ void TurnGroup::drop_proxies() {
 // Adds the handlers that these wait for here, directly or not. Returns whether any waits for the
 // first.
 bool TurnGroup::add_awaited(std::vector<uint64_t>& awaited) const {
+    const std::vector<LockQueue::Waiter*> all = waiters();
     bool is_cycle = false;
     for (size_t next = 0; next < awaited.size(); ++next) {  // NOLINT(modernize-loop-convert)
-        for (const TurnWaiter* waiter : waiters_) {
-            if (!is_or_descends_from(waiter->holder, awaited[next])) continue;
-            any_blocker(*waiter, [&](const TurnHolder& blocker) {
-                is_cycle |= blocker.id == awaited.front();
-                add_to(awaited, blocker.id);
-                return false;
-            });
+        for (const LockQueue::Waiter* waiter : all) {
+            if (!waiter->handler->is_within(awaited[next])) continue;
+            for (const uint64_t blocker : waiter->table.handlers_for(*waiter)) {
+                is_cycle |= blocker == awaited.front();
+                add_to(awaited, blocker);
+            }
         }
     }
     return is_cycle;
-}
-
-bool TurnGroup::waits_for_itself(const TurnWaiter& waiter) const {
-    std::vector<uint64_t> awaited;
-    for (const TurnHolder* blocker : blockers_of(waiter)) awaited.push_back(blocker->id);
-    add_awaited(awaited);
-    return std::ranges::any_of(awaited,
-                               [&](uint64_t id) { return is_or_descends_from(waiter.holder, id); });
 }
 
 // A probe ends, because each hop either adds a handler or informs one more node.
@@ -308,7 +242,7 @@ bool TurnGroup::follow(DeadlockProbe probe, NodeId self, Sends& sends) const {
     add_to(probe.informed, self);
     std::vector<NodeId> targets;
     for (const TurnHolder* holder : holders_) {
-        const auto is_awaited = [&](uint64_t id) { return is_or_descends_from(*holder, id); };
+        const auto is_awaited = [&](uint64_t id) { return holder->is_within(id); };
         if (holder->neighbours.empty() || std::ranges::none_of(probe.awaited, is_awaited)) continue;
         for (const NodeId node : holder->neighbours)
             if (add_to(probe.informed, node)) targets.push_back(node);

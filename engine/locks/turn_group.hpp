@@ -1,36 +1,23 @@
-// The turns of one transaction at one node: who holds them, who waits, and who inherits them.
-// handler_turns.hpp explains the rules. The caller provides the locking.
+// The handlers of one transaction at one node, and the inheritance of their turns.
+// handler_turns.hpp explains the rules.
+//
+// While no two handlers compete, each only lists its turns. After that, all turns are locks in
+// LockQueues. The caller guards the group, and also holds LockQueue::lock() where a method says so.
 #pragma once
 
 #include <atomic>
 #include <chrono>
 #include <cstdint>
-#include <functional>
 #include <list>
 #include <map>
 #include <optional>
 #include <variant>
 #include <vector>
 
-#include "locks/granted_locks.hpp"
 #include "locks/lock_list.hpp"
+#include "locks/lock_queue.hpp"
 
 namespace cinnabar {
-
-// The handlers that led to a call. It travels with the call.
-struct Lineage {
-    // It stands for one of several handlers, when a thread of the program has called for it.
-    static constexpr uint64_t kUnknownHandler = 0;
-    static constexpr size_t kAncestorsMax = 1024;
-
-    std::vector<uint64_t> ancestors = {};  // The parent is last.
-    // False if some are unknown, because the call came by way of a node of release 0.3.0 or older.
-    bool is_complete = true;
-
-    bool contains(uint64_t handler) const;
-    void add(uint64_t handler);
-    uint64_t parent() const { return ancestors.empty() ? kUnknownHandler : ancestors.back(); }
-};
 
 // Tells a node that keeps turns for a handler that it has returned.
 struct HandlerReturned {
@@ -47,13 +34,12 @@ struct DeadlockProbe {
 using TurnMessage = std::variant<HandlerReturned, DeadlockProbe>;
 
 // A handler at this node, or a *proxy*, which keeps the turns of a handler at another node.
-struct TurnHolder {
-    uint64_t id = 0;
-    Lineage lineage = {};
+struct TurnHolder : NestedOwner {
     uint64_t parent = Lineage::kUnknownHandler;
     uint64_t began_us = 0;  // Of the transaction. A retry keeps this time.
     uint64_t name = 0;      // A hash of the handler's name, or 0.
     bool takes_turns = true;
+    bool has_asked = false;  // It may hold turns, or wait for one.
     bool is_proxy = false;
     std::atomic<bool> has_begun = false;
     // The nodes that a handler has called, or those that will say when a proxy's handler returns.
@@ -61,20 +47,8 @@ struct TurnHolder {
     std::vector<NodeId> keepers = {};  // The nodes that may have a proxy for it.
     std::chrono::steady_clock::time_point probed_at = {};
 
-    LockList locks = {};
+    LockList locks = {};                   // The turns that are not in a queue.
     std::vector<const void*> tables = {};  // For each lock.
-    size_t indexed = 0;                    // So many of the locks are in the group's index.
-
-    bool descends_from(const TurnHolder& other) const { return lineage.contains(other.id); }
-};
-
-// It belongs to the waiting thread, or to a wait without one.
-struct TurnWaiter {
-    TurnHolder& holder;
-    const void* table;
-    const Lock& lock;
-    std::optional<Result<void>> verdict = {};  // It is set when the waiter leaves the group.
-    std::function<void()> on_verdict = [] {};
 };
 
 class TurnGroup {
@@ -92,48 +66,44 @@ class TurnGroup {
     uint64_t progress() const { return progress_; }
     uint64_t began_us() const { return holders_.front()->began_us; }
 
-    void add(TurnHolder& handler, NodeId caller);
-    // Passes its turns to its parent. It takes no more. The caller is the node that has called it.
-    void release(TurnHolder& handler, NodeId caller, Sends& sends);
+    TurnHolder* find(uint64_t id) const;
+
+    void add(const Tid& tid, TurnHolder& handler, NodeId caller);
     // Call release() first.
     void remove(const TurnHolder& holder);
     // A null handler means a thread of the program, which works for one of the handlers.
     Lineage lineage_of_call(TurnHolder* handler, NodeId callee);
-
-    bool try_grant(TurnHolder& holder, const void* table, const LockView& lock);
-    void enqueue(TurnWaiter& waiter);
-    void withdraw(const TurnWaiter& waiter, const Error& error);
-    // Later waiters fail too, at once.
-    void fail_waiters(const Error& error);
-    std::vector<TurnHolder*> blockers_of(const TurnWaiter& waiter) const;
-    bool waits_for_itself(const TurnWaiter& waiter) const;
-
     // Returns false if there is no such handler that takes turns.
-    bool add_keeper(uint64_t handler, NodeId keeper);
+    bool add_keeper(uint64_t handler, NodeId keeper) const;
+    // Returns false if the turn must be asked of queue_for().
+    bool try_list(TurnHolder& holder, const void* table, const LockView& lock);
+
+    // These need LockQueue::lock() if has_queues().
+    bool has_queues() const { return !queues_.empty(); }
+    // Passes its turns to its parent. It takes no more. The caller is the node that has called it.
+    void release(TurnHolder& handler, NodeId caller, Sends& sends);
     void on_returned(NodeId from, const HandlerReturned& returned, Sends& sends);
     void drop_proxies();
-    bool knows(uint64_t handler) const { return find(handler) != nullptr; }
+
+    // These always need it.
+    LockQueue& queue_for(const void* table);
+    // Returns false if they have failed before. Later requests that would wait get failure().
+    bool fail_waiters(const Error& error);
+    const std::optional<Error>& failure() const { return failure_; }
     // Passes the probe on. Returns whether the cycle has been found, here or earlier.
     bool follow(DeadlockProbe probe, NodeId self, Sends& sends) const;
 
   private:
-    TurnHolder* find(uint64_t id) const;
     TurnHolder* heir_with_id(uint64_t id, const TurnHolder& child, NodeId source);
     TurnHolder* nearest_ancestor(const TurnHolder& holder) const;
     void pass_turns(TurnHolder& holder, TurnHolder* heir, Sends& sends);
-    void index_turns(TurnHolder& holder);
-    void grant_waiters();
+    std::vector<LockQueue::Waiter*> waiters() const;
     bool add_awaited(std::vector<uint64_t>& awaited) const;
-    template <class Visit>
-    bool any_blocker(const TurnWaiter& waiter, const Visit& visit) const;
-    template <class Test>
-    void dismiss(const Test& test, const Result<void>& verdict);
 
+    Tid tid_;
     std::vector<TurnHolder*> holders_;  // The oldest is first.
     std::list<TurnHolder> proxies_;
-    std::list<TurnWaiter*> waiters_;
-    // The turns by table. Those of a holder that is alone may be only in its own list.
-    std::map<const void*, GrantedLocks<TurnHolder*>> granted_;
+    std::map<const void*, LockQueue> queues_;  // By the participant's table.
     uint64_t progress_ = 0;
     std::optional<Error> failure_;
 };

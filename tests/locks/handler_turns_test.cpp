@@ -24,6 +24,8 @@ class Proxies : public testing::Test, private HandlerTurns::Host {
 
   private:
     NodeId id() const override { return {3}; }
+    const detail::Waits& waits() const override { throw std::logic_error("a handler waits"); }
+    DeadlockDetector& deadlocks() const override { throw std::logic_error("a handler waits"); }
     bool is_undecided(const Tid& transaction) const override { return transaction == undecided_; }
     std::chrono::milliseconds time_left(const Tid&) const override { return {}; }
     void doom(const Tid&) const override { ADD_FAILURE(); }
@@ -31,6 +33,14 @@ class Proxies : public testing::Test, private HandlerTurns::Host {
 
     uint64_t last_id_ = 100;
 };
+
+TEST_F(Proxies, CallsThatDoNotCompeteNeedNoSharedMutex) {
+    EXPECT_TRUE(use_key(tid(1), {{kParent}}));
+    const LockQueue::Guard shared_mutex = LockQueue::lock();
+    EXPECT_TRUE(use_key(tid(1), {{kParent}}));
+    EXPECT_TRUE(use_key(tid(2), {}));
+    turns_.on_returned(kCaller, tid(1), {kParent});
+}
 
 TEST_F(Proxies, TheOwnersCallsLeaveNone) {
     EXPECT_TRUE(use_key(tid(1), {}));

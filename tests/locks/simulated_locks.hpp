@@ -76,7 +76,7 @@ class Cluster {
         const auto wake = [this, weak = std::weak_ptr(access)] { on_wake(weak.lock()); };
         access->waiter = std::make_unique<LockQueue::Waiter>(
             LockQueue::Waiter{table, access->age, access->lock, node.detector.get(), wake});
-        if (table.covers(access->age.tid, access->lock) || table.try_acquire(*access->waiter)) {
+        if (table.covers({access->age.tid}, access->lock) || table.try_acquire(*access->waiter)) {
             access->waiter->verdict.emplace();
             return wake();
         }

@@ -5,6 +5,7 @@
 
 #include "cinnabar/retry.hpp"
 #include "fixture.hpp"
+#include "locks/deadlock_detector.hpp"
 #include "locks/handler_turns.hpp"
 #include "services/locks/lock_manager.hpp"
 
@@ -52,6 +53,7 @@ bool is_serialisable(const History& history) {
 class Versions final : public LoggedState {
   public:
     using LoggedState::LoggedState;
+    using Service::enter;
 
     Result<void> scan(const Tid& tid, uint64_t first, uint64_t count, std::vector<Access>& seen) {
         const KeyRange keys = count == 1 ? KeyRange(name_of_key(first))
@@ -149,6 +151,11 @@ class Handlers final : private HandlerTurns::Host {
     using Body = std::function<Result<void>(std::mt19937_64&, std::vector<Access>&)>;
 
     explicit Handlers(bool take_turns) : take_turns_(take_turns) {}
+    // The node must be closed before this object is destroyed.
+    void run_in_node_of(const Work& work) {
+        waits_ = &waits_of(work);
+        deadlocks_ = &detector_of(work);
+    }
 
     // Each handler does a part of its work in a call that comes back. Adds a line to the history
     // for each handler.
@@ -182,6 +189,8 @@ class Handlers final : private HandlerTurns::Host {
             return own.attach().and_then(handler);
         });
     }
+    const detail::Waits& waits() const override { return *waits_; }
+    DeadlockDetector& deadlocks() const override { return *deadlocks_; }
     bool is_undecided(const Tid&) const override { return true; }
     milliseconds time_left(const Tid&) const override { return milliseconds::max(); }
     NodeId id() const override { return {1}; }
@@ -189,6 +198,8 @@ class Handlers final : private HandlerTurns::Host {
     void doom(const Tid&) const override {}
 
     const bool take_turns_;
+    const detail::Waits* waits_ = nullptr;
+    DeadlockDetector* deadlocks_ = nullptr;
     std::atomic<uint64_t> calls_ = 0;
     HandlerTurns turns_{*this};
 };
@@ -247,8 +258,9 @@ class Serialisable : public node_test::NodeTest {
     History record_handlers(bool take_turns) {
         const uint64_t each = number_from("CINNABAR_TEST_FULL", 0) != 0 ? 2000 : 60;
         Versions store("versions");
-        const auto node = open_node({&store}, make_pool(++pools_));
         Handlers handlers(take_turns);
+        const auto node = open_node({&store}, make_pool(++pools_));
+        handlers.run_in_node_of(must(store.enter(node->begin().tid())));
         History history;
         const auto run = [&](uint64_t thread) {
             std::mt19937_64 seeds(seed_ * 1000 + thread);

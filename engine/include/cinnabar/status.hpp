@@ -47,8 +47,8 @@ struct TransactionStatus {
         std::string key;
         bool is_exclusive = false;
         std::chrono::steady_clock::time_point since = {};
-        std::vector<Tid> holders =
-            {};  // Their locks block this request, or one that it queues after.
+        // They block this request or one before it. For a handler's turn it is the own Tid.
+        std::vector<Tid> holders = {};
     };
 
     Tid tid;
@@ -104,7 +104,7 @@ struct NodeCounters {
 
     // engine/doc/OPERATING.md defines these under "Metrics".
     uint64_t lock_requests_waiting = 0;
-    Counts deadlocks = {};  // Victims, by the rule that chose them: "cycle" or "wait_die".
+    Counts deadlocks = {};  // Victims, by their rule: "cycle", "wait_die" or "turns".
     uint64_t calls_shed = 0;
     Durations lock_waits = {}, calls = {}, handlers = {}, commits = {};
     std::optional<std::chrono::sys_seconds> certificate_expiry = {};

@@ -55,6 +55,8 @@ class CallTags final : private HandlerTurns::Host {
 
   private:
     NodeId id() const override { return manager_->life().node; }
+    const detail::Waits& waits() const override { return manager_->waits(); }
+    DeadlockDetector& deadlocks() const override { return manager_->deadlocks(); }
     bool is_undecided(const Tid& tid) const override {
         return manager_->remote().is_undecided(tid);
     }

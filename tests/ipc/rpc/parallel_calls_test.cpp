@@ -225,7 +225,7 @@ TEST_P(ParallelCalls, DoNotWaitForAHandlerThatHasAbandonedItsCall) {
 }
 
 TEST_P(ParallelCalls, StopWaitingWhenTheTransactionEnds) {
-    std::latch has_turn(1), is_about_to_wait(1), has_failed(1);
+    std::latch has_turn(1), has_failed(1);
     std::promise<Done> waited;
     Transaction transaction = owner_->node().begin(milliseconds(120'000));
     const Attachment attached(transaction.tid());
@@ -238,12 +238,15 @@ TEST_P(ParallelCalls, StopWaitingWhenTheTransactionEnds) {
     });
     has_turn.wait();
     const RpcCall waiter = start_call(*owner_, *bank_, [&] {
-        is_about_to_wait.count_down();
         waited.set_value(bank_->increment("sum"));
         has_failed.count_down();
         return Done();
     });
-    is_about_to_wait.wait();
+    // An operator sees the wait like one for any other lock.
+    EXPECT_TRUE(soon([&] { return bank_->node().counters().lock_requests_waiting == 1; }));
+    const auto wait = bank_->node().transactions().at(0).lock_waits.at(0);
+    EXPECT_EQ(wait.key, "sum");
+    EXPECT_EQ(wait.holders, std::vector{transaction.tid()});
     transaction.abort();
     EXPECT_FALSE(waited.get_future().get());
     bank_.reset();  // It waits for the handlers.
@@ -313,6 +316,7 @@ TEST_P(ParallelCalls, ThatCannotBeOrderedAbortEvenIfTheHandlersIgnoreIt) {
         EXPECT_TRUE(log_test::contains(result.error().message, "cannot run in turn"));
     }
     EXPECT_EQ(bank_->value("a"), "");
+    EXPECT_EQ(bank_->node().counters().deadlocks.at("turns"), 1);
 }
 
 TEST_P(ParallelCalls, TheRetryAfterADeadlockRunsThemOneAtATime) {

@@ -37,8 +37,9 @@ bool awaits_etcd(const Json& transaction) {
     });
 }
 
-std::string awaited_lock(const Json& wait) {
-    const std::vector<std::string> holders = wait.at("holders");
+std::string awaited_lock(const Json& wait, const std::string& tid) {
+    std::vector<std::string> holders = wait.at("holders");
+    std::ranges::replace(holders, tid, "another of its handlers");
     return fmt::format("a lock on '{}' held by {}",
                        printable(bytes_of_json(wait.at("key").get<std::string>())),
                        inert(fmt::format("{}", fmt::join(holders, " and "))));
@@ -48,7 +49,7 @@ std::string waited_for(const Json& transaction) {
     std::vector<std::string> all = transaction.at("busy_services");
     // A node of release 0.4.0 or older does not state them.
     for (const Json& wait : transaction.value("lock_waits", Json::array()))
-        all.push_back(awaited_lock(wait));
+        all.push_back(awaited_lock(wait, word(transaction, "tid")));
     for (const Json& one : transaction.at("awaited"))
         all.push_back(title_of(word(one, "node")) + (one.at("reachable") ? "" : " (unreachable)"));
     if (!all.empty()) return fmt::format("{}", fmt::join(all, ", "));
