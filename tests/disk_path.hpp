@@ -3,7 +3,7 @@
 #pragma once
 
 #include <cstdlib>
-#include <fstream>
+#include <filesystem>
 #include <stdexcept>
 #include <string>
 
@@ -22,12 +22,13 @@ class DiskPath {
     static constexpr const char* kVariable = "CINNABAR_TEST_AS_DISK";
 };
 
-// Whether this process has a pool open for writing as on a disk. The evidence is the mapping of the
+// Whether this process has a pool open for writing as on a disk. The evidence is the file of the
 // working copy. log/disk_path_test.cpp checks that the rest of the disk's path comes with it.
 inline bool is_on_disk_path() {
-    std::ifstream mappings("/proc/self/maps");
-    for (std::string line; std::getline(mappings, line);)
-        if (line.ends_with("/memfd:cinnabar (deleted)")) return true;
+    std::error_code closed;
+    for (const auto& descriptor : std::filesystem::directory_iterator("/proc/self/fd"))
+        if (std::filesystem::read_symlink(descriptor, closed) == "/memfd:cinnabar (deleted)")
+            return true;
     return false;
 }
 

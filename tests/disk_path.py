@@ -7,8 +7,8 @@ import tempfile
 
 def require_disk_path(process):
     """The process has a pool open for writing."""
-    mappings = pathlib.Path(f"/proc/{process.pid}/maps").read_text()
-    assert "/memfd:cinnabar (deleted)" in mappings, "the pool does not take the disk's path"
+    files = map(os.path.realpath, pathlib.Path(f"/proc/{process.pid}/fd").iterdir())
+    assert "/memfd:cinnabar (deleted)" in files, "the pool does not take the disk's path"
 
 
 def take_disk_path(test, folder):

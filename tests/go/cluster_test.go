@@ -4,7 +4,6 @@
 package tests
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"math/rand"
@@ -268,10 +267,14 @@ func (c *cluster) verify() {
 // requireDiskPath looks for the mapping that only the code for disks makes; see disk_path.hpp.
 func (c *cluster) requireDiskPath() {
 	for slot, running := range c.processes {
-		mappings, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", running.command.Process.Pid))
+		descriptors, err := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", running.command.Process.Pid))
 		must(c.t, err)
-		isEmulated := c.number(slot)%2 == 0
-		if !isEmulated && !bytes.Contains(mappings, []byte("/memfd:cinnabar (deleted)")) {
+		hasWorkingCopy := false
+		for _, descriptor := range descriptors {
+			file, _ := os.Readlink(descriptor)
+			hasWorkingCopy = hasWorkingCopy || file == "/memfd:cinnabar (deleted)"
+		}
+		if isEmulated := c.number(slot)%2 == 0; !isEmulated && !hasWorkingCopy {
 			c.t.Fatalf("the pool of member %d does not take the disk's path", c.number(slot))
 		}
 	}

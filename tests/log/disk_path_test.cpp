@@ -1,6 +1,10 @@
 // The switch of disk_path.hpp selects the code for disks on tmpfs, and nothing else does.
 #include "disk_path.hpp"
 
+#include <malloc.h>
+#include <sys/file.h>
+#include <sys/resource.h>
+
 #include "fixture.hpp"
 #include "os/reload.hpp"
 
@@ -38,6 +42,48 @@ TEST_P(PathOnTmpfs, OnlyADiskHasAWorkingCopyAndWritesRecordsBySystemCalls) {
     const uint64_t before = counted_bytes("wchar:");
     for (uint64_t i = 0; i < 20; ++i) must(stream.append(pattern(i, 5000)));
     EXPECT_EQ(counted_bytes("wchar:") - before >= 20 * 5000, GetParam().takes_disk_path);
+}
+
+// libpmemobj gives each thread of an open pool another lane.
+TEST_P(PathOnTmpfs, ADiskKeepsLittleHeapAndAnyThreadChangesItsTables) {
+    const size_t before = ::mallinfo2().uordblks;
+    Log log = open();
+    for (int i = 0; i < 5; ++i)
+        std::jthread([&] { must(log.add_stream(std::to_string(i), Writers::one)); }).join();
+    EXPECT_TRUE(!GetParam().takes_disk_path || ::mallinfo2().uordblks < before + kMegabyte);
+    must(log.close());
+    EXPECT_EQ(open().streams().size(), 5U);
+}
+
+TEST_P(PathOnTmpfs, AChangeOfTablesThatLacksADescriptorCanBeRepeated) {
+    expect_ends_well([&] {
+        Log log = open();
+        rlimit usual = {};
+        ::getrlimit(RLIMIT_NOFILE, &usual);
+        const rlimit none{0, usual.rlim_max};
+        ::setrlimit(RLIMIT_NOFILE, &none);
+        const auto refused = log.add_stream("first", Writers::one);
+        ::setrlimit(RLIMIT_NOFILE, &usual);
+        EXPECT_TRUE(GetParam().takes_disk_path ? code_of(refused) == Errc::no_resource
+                                               : refused.has_value());
+        must(must(log.add_stream("second", Writers::one)).append(pattern(1, 100)));
+        must(log.close());
+    });
+}
+
+// A child of posix_spawn does that if it has inherited libpmemobj's descriptor.
+TEST_P(PathOnTmpfs, TablesChangeWhileAnotherDescriptorLocksTheWorkingCopy) {
+    Log log = open();
+    os::File inherited;
+    for (const auto& descriptor : std::filesystem::directory_iterator("/proc/self/fd"))
+        if (std::filesystem::read_symlink(descriptor) == "/memfd:cinnabar (deleted)") {
+            inherited = must(os::File::open(descriptor));
+            break;
+        }
+    ASSERT_EQ(::flock(inherited.descriptor(), LOCK_EX) == 0, GetParam().takes_disk_path);
+    for (const char* name : {"first", "second"}) must(log.add_stream(name, Writers::one));
+    must(log.close());
+    EXPECT_EQ(open().streams().size(), 2U);
 }
 
 TEST_P(PathOnTmpfs, OnlyADiskIsReloaded) {

@@ -8,10 +8,10 @@
 //   - The process cannot make a file in memory.
 // In the last three, a failed write ends the process with a message.
 //
-// libpmemobj refuses two kinds of sound pool: a copy of one that this process has open, and one
-// that was open during an unsafe shutdown. A read-only open maps those itself, without rolling back
-// an interrupted change of a table row. An open for writing removes the reason from the header
-// first.
+// libpmemobj refuses two kinds of sound pool: a copy of one that this process has open in place,
+// and one that was open during an unsafe shutdown. A read-only open maps those itself, without
+// rolling back an interrupted change of a table row. An open for writing removes the reason from
+// the header first.
 //
 // One thread at a time. The caller holds a ForkBarrier while it opens, closes or abandons.
 #pragma once
@@ -46,21 +46,23 @@ class PoolMapping {
     bool had_unsafe_shutdown() const { return had_unsafe_shutdown_; }
 
     // These two change the catalogue of a pool that is open for writing, durably. A crash may tear
-    // the first, and the second is atomic. After an error the mapping must be abandoned.
-    // Errors: io, disk_full.
+    // the first, and the second is atomic.
+    // Errors: io, disk_full, no_memory, no_resource.
     Result<void> store(uint64_t offset, Bytes value);
     Result<void> change(uint64_t offset, Bytes value);
+    // If so, the mapping must be abandoned. After other errors nothing has changed.
+    bool has_failed_write() const { return has_failed_write_; }
 
     // Errors: io, disk_full. The mapping is gone in any case.
     Result<void> close();
     // Gives the mapping up without any access to the file. libpmemobj keeps pointers in what it has
     // mapped, and must not follow them in a forked child or after the file was overwritten.
-    void abandon(bool is_in_child);
+    void abandon();
 
   private:
     PoolMapping(PoolLock& lock, const Probed& probed, bool read_only);
     std::byte* pmemobj_base() const { return reinterpret_cast<std::byte*>(pmemobj_.handle()); }
-    uint64_t pmemobj_bytes() const { return copy_ ? copy_->bytes() : bytes_; }
+    Result<void> noting_failure(Result<void> written);
     std::unique_ptr<os::AbortNotice> notice() const;
     Result<void> map_for_log();
     Result<void> open_pmemobj(const OpenOptions& options);
@@ -73,11 +75,12 @@ class PoolMapping {
     const bool can_sync_fail_;
     os::File mapped_file_;
     std::optional<WorkingCopy> copy_;
-    ObjectPool pmemobj_;  // It is not open if libpmemobj has refused a read-only open.
+    ObjectPool pmemobj_;  // It stays open only in place, unless libpmemobj has refused.
     std::unique_ptr<os::Mapping> own_;
     os::KnownMapping known_;  // These two are about libpmemobj's mapping.
     std::optional<os::ForkCleanup> cleanup_;
     bool had_unsafe_shutdown_ = false;
+    bool has_failed_write_ = false;
 };
 
 }  // namespace cinnabar::pool

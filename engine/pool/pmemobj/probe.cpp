@@ -368,7 +368,7 @@ Result<void> check_lanes(const os::File& file, uint64_t catalogue_offset, const 
         if (const auto damaged = find_damaged_log(piece, at, catalogue_offset))
             return corrupt_at(quoted(file.path()), *damaged,
                               "one of libpmemobj's transaction logs");
-        if (auto done = use ? use(at, piece) : Result<void>(); !done) return done;
+        if (use) use(at, piece);
     }
     return {};
 }

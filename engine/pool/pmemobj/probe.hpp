@@ -36,8 +36,8 @@ Result<Probed> probe(const std::filesystem::path& path, int descriptor = -1,
                      Lanes lanes = Lanes::checked);
 
 // Passes the lanes to `use`, if it is given, in pieces of whole lanes that it has checked.
-// Errors: corrupt, io, and those of `use`.
-using UseLanes = std::function<Result<void>(uint64_t offset, Bytes lanes)>;
+// Errors: corrupt, io.
+using UseLanes = std::function<void(uint64_t offset, Bytes lanes)>;
 Result<void> check_lanes(const os::File& file, uint64_t catalogue_offset, const UseLanes& use = {});
 
 // The medium that the log will use for the file.

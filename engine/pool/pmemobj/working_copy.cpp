@@ -5,10 +5,41 @@
 
 #include "base/check.hpp"
 #include "base/system_page.hpp"
+#include "os/fork_cleanup.hpp"
 #include "pool/catalogue/find_catalogue.hpp"
 #include "pool/pmemobj/probe.hpp"
+#include "pool/pmemobj/setting.hpp"
 
 namespace cinnabar::pool {
+
+namespace {
+
+// Adds to a 32-bit word, and changes two spare words after it so that Fletcher's checksum stays the
+// same. libpmemobj therefore still finds the corruption of the original.
+void add_under_checksum(std::span<std::byte> bytes, uint64_t word, uint32_t amount,
+                        uint64_t spare) {
+    const auto add = [&](uint64_t offset, uint32_t more) {
+        uint32_t value = 0;
+        std::memcpy(&value, &bytes[offset], sizeof value);
+        value += more;
+        std::memcpy(&bytes[offset], &value, sizeof value);
+    };
+    const auto distance = static_cast<uint32_t>((spare - word) / sizeof amount);
+    add(word, amount);
+    add(spare, -amount * (distance + 1));
+    add(spare + sizeof amount, amount * distance);
+}
+
+bool has_log_entry(Bytes lane) {
+    return std::ranges::any_of(kLogs, [&](const LogPlace& log) {
+        uint64_t kind_and_offset = 0;
+        std::memcpy(&kind_and_offset, &lane[log.offset + sizeof(LogHeader)],
+                    sizeof kind_and_offset);
+        return kind_and_offset != 0;
+    });
+}
+
+}  // namespace
 
 std::optional<WorkingCopy> WorkingCopy::make(os::File pool, uint64_t catalogue_offset) {
     const uint64_t bytes = whole_pages_of(
@@ -23,7 +54,7 @@ WorkingCopy::WorkingCopy(os::File pool, os::File copy, uint64_t bytes, uint64_t 
       copy_(std::move(copy)),
       bytes_(bytes),
       catalogue_offset_(catalogue_offset),
-      undo_heads_(kLanes) {}
+      head_(kLanesOffset) {}
 
 Result<void> WorkingCopy::load(uint64_t offset, std::span<std::byte> buffer) const {
     const auto count = pool_.read(offset, buffer);
@@ -37,58 +68,111 @@ Result<void> WorkingCopy::store(uint64_t offset, Bytes bytes) const {
     return {};
 }
 
-Result<void> WorkingCopy::load() {
-    const auto store_lanes = [this](uint64_t offset, Bytes lanes) {
+Result<void> WorkingCopy::load_lanes() {
+    uint64_t count = 1;
+    const auto find_last = [&](uint64_t offset, Bytes lanes) {
         for (uint64_t at = 0; at < lanes.size(); at += kLaneBytes)
-            std::memcpy(undo_heads_[(offset + at - kLanesOffset) / kLaneBytes].data(),
-                        &lanes[at + kUndoLogOffset], kUndoHeadBytes);
-        return store(offset, lanes);
+            if (has_log_entry(lanes.subspan(at)))
+                count = (offset + at - kLanesOffset) / kLaneBytes + 1;
     };
-    if (auto done = check_lanes(pool_, catalogue_offset_, store_lanes); !done) return done;
-    static_assert(kLanesOffset <= sizeof(format::Catalogue));
+    if (auto done = check_lanes(pool_, catalogue_offset_, find_last); !done) return done;
+    undo_heads_.resize(count);
+    std::array<std::byte, kLaneBytes> bytes = {};
+    for (uint64_t lane = 0; lane < count; ++lane) {
+        if (auto done = load(kLanesOffset + lane * kLaneBytes, bytes); !done) return done;
+        std::memcpy(undo_heads_[lane].data(), &bytes[kUndoLogOffset], kUndoHeadBytes);
+    }
+    return {};
+}
+
+uint64_t WorkingCopy::heap_offset() const {
+    uint64_t offset = 0;
+    std::memcpy(&offset, &head_[kDescriptorOffset + offsetof(PmemobjDescriptor, heap_offset)],
+                sizeof offset);
+    return offset;
+}
+
+Result<void> WorkingCopy::load() {
+    if (auto done = load_lanes().and_then([this] { return load(0, head_); }); !done) return done;
+    uint32_t random = 0;
+    if (auto done = os::fill_randomly(std::as_writable_bytes(std::span(&random, 1))); !done)
+        return done;
+    std::vector<std::byte> head = head_;
+    constexpr uint64_t kId = offsetof(PmemobjHeader, poolset_id);
+    add_under_checksum(head, kId, random | 1U, kId + sizeof random);
+    add_under_checksum(head, kDescriptorOffset + offsetof(PmemobjDescriptor, lanes),
+                       static_cast<uint32_t>(undo_heads_.size() - kLanes),
+                       kDescriptorOffset + offsetof(PmemobjDescriptor, unused));
+    const uint64_t short_heap_bytes = bytes_ - heap_offset();
+    std::memcpy(&head[kHeapBytesOffset], &short_heap_bytes, sizeof short_heap_bytes);
     std::vector<std::byte> piece(sizeof(format::Catalogue));
-    if (auto done = load(0, std::span(piece).first(kLanesOffset)); !done) return done;
-    std::memcpy(&heap_bytes_, &piece[kHeapBytesOffset], sizeof heap_bytes_);
-    uint64_t heap_offset = 0;
-    std::memcpy(&heap_offset, &piece[kDescriptorOffset + offsetof(PmemobjDescriptor, heap_offset)],
-                sizeof heap_offset);
-    const uint64_t short_heap_bytes = bytes_ - heap_offset;
-    return load(heap_offset, std::span(piece).first(kHeapHeaderBytes))
-        .and_then([&] { return load(catalogue_offset_, piece); })
-        .and_then([&] {
-            return copy_.write(kHeapBytesOffset, std::as_bytes(std::span(&short_heap_bytes, 1)));
-        });
+    return store(0, head)
+        .and_then([&] { return load(heap_offset(), std::span(piece).first(kHeapHeaderBytes)); })
+        .and_then([&] { return load(catalogue_offset_, piece); });
 }
 
 // The rows that a rollback has restored are durable before its undo log is emptied.
 Result<void> WorkingCopy::write_open(const ObjectPool& opened) {
     std::array<std::byte, kLanesOffset> head = {};
     if (auto count = copy_.read(0, head); !count) return fail(std::move(count.error()));
-    std::memcpy(&head[kHeapBytesOffset], &heap_bytes_, sizeof heap_bytes_);
+    for (const ByteRange& own : {ByteRange{0, sizeof(PmemobjHeader)},
+                                 {kDescriptorOffset, offsetof(PmemobjDescriptor, root_offset)},
+                                 {kHeapBytesOffset, sizeof(uint64_t)}})
+        std::memcpy(&head.at(own.offset_bytes), &head_.at(own.offset_bytes), own.length_bytes);
     if (auto done = pool_.write_through(0, head); !done) return done;
-    const std::vector<uint64_t> rolled_back = take_changed_lanes(opened);
+    const std::vector<uint64_t> rolled_back = changed_lanes(opened);
     if (rolled_back.empty()) return {};
-    return write_from_copy({catalogue_offset_, sizeof(format::Catalogue)}).and_then([&] {
-        return write_lanes(rolled_back);
-    });
+    Result<void> done = write_from_copy({catalogue_offset_, sizeof(format::Catalogue)});
+    for (const uint64_t offset : rolled_back)
+        if (done) done = write_from_copy({offset, kLaneBytes});
+    return done;
+}
+
+// libpmemobj locks the copy through a descriptor that survives exec. A child that was spawned at
+// that moment keeps the lock, so the copy then moves to a new file. The catalogue is not needed.
+ObjectPool WorkingCopy::reopen() {
+    constexpr int kAttemptsMax = 100;
+    for (int attempt = 1;; ++attempt) {
+        try {
+            return ObjectPool::open(path());
+        } catch (const PoolRefused& refusal) {
+            if (refusal.number() != EAGAIN || attempt == kAttemptsMax) throw;
+        }
+        const auto fresh = os::File::in_memory(bytes_);
+        if (!fresh) throw PoolRefused(errno, "no file in memory");
+        for (const ByteRange& range : {ByteRange{0, kLanesOffset + undo_heads_.size() * kLaneBytes},
+                                       {heap_offset(), kHeapHeaderBytes}}) {
+            std::vector<std::byte> bytes(range.length_bytes);
+            if (!copy_.read(range.offset_bytes, bytes) || !fresh->write(range.offset_bytes, bytes))
+                throw PoolRefused(ENOMEM, "no memory for a file");
+        }
+        copy_ = *fresh;
+    }
 }
 
 // The three writes are the undo log with the old bytes, the new bytes, and the emptied undo log.
-Result<void> WorkingCopy::change(ObjectPool& opened, uint64_t offset, Bytes value) {
+Result<void> WorkingCopy::change(uint64_t offset, Bytes value) {
     CNB_CHECK(offset >= catalogue_offset_ &&
               offset + value.size() <= catalogue_offset_ + sizeof(format::Catalogue));
-    std::byte* const place = reinterpret_cast<std::byte*>(opened.handle()) + offset;
-    if (auto count = pool_.read(offset, {place, value.size()}); !count)
-        return fail(std::move(count.error()));
-    const auto write_undo_log = [&] {
-        const std::vector<uint64_t> changed = take_changed_lanes(opened);
-        CNB_CHECK(changed.size() == 1, {"lanes", changed.size()});
-        return write_lanes(changed);
-    };
-    Result<void> done;
-    opened.copy_atomically(place, value, [&] { done = write_undo_log(); });
-    return done.and_then([&] { return pool_.write_through(offset, value); })
-        .and_then(write_undo_log);
+    std::vector<std::byte> old(value.size());
+    if (auto count = pool_.read(offset, old); !count) return fail(std::move(count.error()));
+    std::array<std::byte, kLaneBytes> saved = {}, emptied = {};
+    {
+        const os::ForkBarrier barrier;
+        const Setting is_shared("copy_on_write.at_open", false);
+        ObjectPool opened = reopen();
+        const std::unique_ptr<ObjectPool, void (*)(ObjectPool*)> closer(
+            &opened, [](ObjectPool* pool) { pool->close(); });
+        auto* const base = reinterpret_cast<std::byte*>(opened.handle());
+        std::ranges::copy(old, base + offset);
+        opened.copy_atomically(base + offset, value,
+                               [&] { std::memcpy(saved.data(), base + kLanesOffset, kLaneBytes); });
+        std::memcpy(emptied.data(), base + kLanesOffset, kLaneBytes);
+    }
+    CNB_CHECK(saved != emptied, {"lanes", undo_heads_.size()});
+    return pool_.write_through(kLanesOffset, saved)
+        .and_then([&] { return pool_.write_through(offset, value); })
+        .and_then([&] { return pool_.write_through(kLanesOffset, emptied); });
 }
 
 Result<void> WorkingCopy::write_close() const {
@@ -103,23 +187,16 @@ Result<void> WorkingCopy::write_from_copy(ByteRange range) const {
 }
 
 // Returns their offsets.
-std::vector<uint64_t> WorkingCopy::take_changed_lanes(const ObjectPool& opened) {
+std::vector<uint64_t> WorkingCopy::changed_lanes(const ObjectPool& opened) const {
     std::vector<uint64_t> changed;
-    for (uint64_t lane = 0; lane < kLanes; ++lane) {
+    for (uint64_t lane = 0; lane < undo_heads_.size(); ++lane) {
         const uint64_t offset = kLanesOffset + lane * kLaneBytes;
         const auto* const head =
             reinterpret_cast<const std::byte*>(opened.handle()) + offset + kUndoLogOffset;
-        if (std::memcmp(undo_heads_[lane].data(), head, kUndoHeadBytes) == 0) continue;
-        std::memcpy(undo_heads_[lane].data(), head, kUndoHeadBytes);
-        changed.push_back(offset);
+        if (std::memcmp(undo_heads_[lane].data(), head, kUndoHeadBytes) != 0)
+            changed.push_back(offset);
     }
     return changed;
-}
-
-Result<void> WorkingCopy::write_lanes(const std::vector<uint64_t>& offsets) const {
-    for (const uint64_t offset : offsets)
-        if (auto done = write_from_copy({offset, kLaneBytes}); !done) return done;
-    return {};
 }
 
 }  // namespace cinnabar::pool

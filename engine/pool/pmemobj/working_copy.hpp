@@ -6,6 +6,11 @@
 // in which libpmemobj would have, and returns the errors. The file gets the same bytes either way.
 //
 // The copy has a short heap that was never used, because nothing is allocated after creation.
+// libpmemobj takes megabytes of memory, most of them for its lanes. So it has the copy open only
+// during the pool's open and during a change, and the copy ends with the last lane that has an
+// entry. The first transaction after an open takes lane 0. A thread remembers its lane by the
+// pool's id, so the copy has an id of its own.
+//
 // One thread at a time. Each write is durable at return. After an error the copy and the file may
 // differ, and nothing more may be written.
 #pragma once
@@ -33,8 +38,9 @@ class WorkingCopy {
 
     // Writes the new run id, and the rollback of an interrupted transaction.
     Result<void> write_open(const ObjectPool& opened);
-    // Changes bytes of the catalogue in a transaction. It throws what copy_atomically throws.
-    Result<void> change(ObjectPool& opened, uint64_t offset, Bytes value);
+    // Changes bytes of the catalogue in a transaction. The copy is not open. It throws what
+    // ObjectPool throws, and has written nothing then.
+    Result<void> change(uint64_t offset, Bytes value);
     // libpmemobj has closed the copy.
     Result<void> write_close() const;
 
@@ -46,15 +52,18 @@ class WorkingCopy {
     Result<void> load(uint64_t offset, std::span<std::byte> buffer) const;
     Result<void> store(uint64_t offset, Bytes bytes) const;
     Result<void> write_from_copy(ByteRange range) const;
-    std::vector<uint64_t> take_changed_lanes(const ObjectPool& opened);
-    Result<void> write_lanes(const std::vector<uint64_t>& offsets) const;
+    Result<void> load_lanes();
+    uint64_t heap_offset() const;
+    ObjectPool reopen();
+    std::vector<uint64_t> changed_lanes(const ObjectPool& opened) const;
 
     os::File pool_;
     os::File copy_;
     uint64_t bytes_;
     uint64_t catalogue_offset_;
-    uint64_t heap_bytes_ = 0;           // It is the file's.
-    std::vector<UndoHead> undo_heads_;  // By lane, as the file has them.
+    // These two are as load() has found them in the file.
+    std::vector<std::byte> head_;       // It ends before the lanes.
+    std::vector<UndoHead> undo_heads_;  // For each lane of the copy.
 };
 
 }  // namespace cinnabar::pool

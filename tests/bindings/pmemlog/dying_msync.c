@@ -1,12 +1,19 @@
 // Preloaded: the process ends at its Nth msync, which DIE_AT says. The others do nothing, as on
-// tmpfs. It leaves a list of its mappings in the file `maps`.
+// tmpfs. It leaves a list of its open files in the file `files`.
+#define _POSIX_C_SOURCE 200809L  // NOLINT
+#include <dirent.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 static void die(void) {
-    FILE* from = fopen("/proc/self/maps", "r");
-    FILE* to = fopen("maps", "w");
-    for (int byte; (byte = fgetc(from)) != EOF;) fputc(byte, to);
+    FILE* to = fopen("files", "w");
+    DIR* descriptors = opendir("/proc/self/fd");
+    for (const struct dirent* entry; (entry = readdir(descriptors)) != NULL;) {
+        char file[256] = {0};
+        if (readlinkat(dirfd(descriptors), entry->d_name, file, sizeof file - 1) > 0)
+            fputs(file, to);
+    }
     fclose(to);
     _Exit(9);
 }

@@ -161,7 +161,7 @@ def test_a_kill_at_each_msync_leaves_whole_appends(ours, build, as_disk):
         stream = f"pmemlog-{CAPACITY}-1"
         if len(cinnabar("dump", "torn", "--stream", stream).stdout) > 6:
             break
-    assert ("/memfd:cinnabar (deleted)" in pathlib.Path("maps").read_text()) == as_disk
+    assert ("/memfd:cinnabar (deleted)" in pathlib.Path("files").read_text()) == as_disk
     assert ours("torn", "open tell")[1] == "5"
     sizes = [5, 5, 600_005, 1_200_005, 0, 7, 7]  # behind so many words
     for at in itertools.count(1):
