@@ -122,6 +122,7 @@ void PageCache::request(uint64_t unit) {
         return other < units_.size() && other / kUnitsPerFolioMax == unit / kUnitsPerFolioMax &&
                !units_[other].is_fresh();
     };
+    for (const std::span<std::byte> mapping : mappings_) os::unlock_if_locked(mapping);
     uint64_t first = unit, end = unit + 1;
     while (may_share(first - 1)) --first;
     while (may_share(end)) ++end;

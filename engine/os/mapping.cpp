@@ -1,6 +1,7 @@
 #include "os/mapping.hpp"
 
 #include <sys/mman.h>
+#include <sys/syscall.h>
 
 #include <algorithm>
 #include <atomic>
@@ -46,6 +47,30 @@ void search(uintptr_t begin, uintptr_t end, std::vector<Bytes>& found) {
         found.emplace_back(page, page_bytes);
 }
 
+// The kernel refuses this advice for locked pages.
+bool is_locked(const void* page) {
+    return ::madvise(const_cast<void*>(page), 1, MADV_DONTNEED) != 0 && errno == EINVAL;
+}
+
+bool are_new_mappings_locked() {
+    void* const page = ::mmap(nullptr, 1, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    if (page == MAP_FAILED) return false;
+    const bool is_so = is_locked(page);
+    ::munmap(page, 1);
+    return is_so;
+}
+
+// The kernel does not fill a locked mapping that allows no access.
+void* map_unlocked(uint64_t bytes, int protection, int flags, int descriptor) {
+    if (!are_new_mappings_locked()) return ::mmap(nullptr, bytes, protection, flags, descriptor, 0);
+    void* const base = ::mmap(nullptr, bytes, PROT_NONE, flags, descriptor, 0);
+    if (base == MAP_FAILED) return base;
+    unlock_if_locked({static_cast<std::byte*>(base), bytes});
+    if (::mprotect(base, bytes, protection) == 0) return base;
+    ::munmap(base, bytes);
+    return MAP_FAILED;
+}
+
 }  // namespace
 
 Result<std::unique_ptr<Mapping>> Mapping::map(const File& file, Access access, uint64_t file_bytes,
@@ -57,8 +82,7 @@ Result<std::unique_ptr<Mapping>> Mapping::map(const File& file, Access access, u
     const auto device = dax_device_of(file.status());
     for (const uint64_t asked : {std::max(wanted_bytes, file_bytes), file_bytes}) {
         const uint64_t bytes = device ? device->round_up(asked) : asked;
-        void* const base =
-            ::mmap(nullptr, bytes, mapping->protection_, flags, file.descriptor(), 0);
+        void* const base = map_unlocked(bytes, mapping->protection_, flags, file.descriptor());
         if (base == MAP_FAILED) continue;
         if (access == Access::read_random || access == Access::private_copy)
             ::madvise(base, bytes, MADV_RANDOM);
@@ -110,13 +134,16 @@ std::vector<Bytes> find_unreadable(const std::byte* begin, uint64_t length) {
     return found;
 }
 
-std::vector<Bytes> read_ahead_and_probe(const std::byte* from, uint64_t length) {
+void read_ahead(const std::byte* from, uint64_t length) {
     constexpr uint64_t kRequestBytes = uint64_t{128} << 10;
     const uint64_t into_page = reinterpret_cast<uintptr_t>(from) % system_page_bytes();
     auto* const page = const_cast<std::byte*>(from - into_page);
-    if (length > system_page_bytes())
-        for (uint64_t at = 0; at < into_page + length; at += kRequestBytes)
-            ::madvise(page + at, std::min(kRequestBytes, into_page + length - at), MADV_WILLNEED);
+    for (uint64_t at = 0; at < into_page + length; at += kRequestBytes)
+        ::madvise(page + at, std::min(kRequestBytes, into_page + length - at), MADV_WILLNEED);
+}
+
+std::vector<Bytes> read_ahead_and_probe(const std::byte* from, uint64_t length) {
+    if (length > system_page_bytes()) read_ahead(from, length);
     return find_unreadable(from, length);
 }
 
@@ -136,6 +163,11 @@ bool prefault(std::byte* begin, size_t length) {
     for (uintptr_t page = first; page < end; page += system_page_bytes())
         std::atomic_ref(*reinterpret_cast<uint64_t*>(page)).fetch_add(0, std::memory_order_relaxed);
     return true;
+}
+
+// Sanitizers make munlock do nothing.
+void unlock_if_locked(Bytes mapping) {
+    if (is_locked(mapping.data())) ::syscall(SYS_munlock, mapping.data(), mapping.size());
 }
 
 void unmap_pages(const std::byte* begin, uint64_t length) {

@@ -10,6 +10,7 @@
 namespace cinnabar::os {
 
 // A mapping of a file from its start. The handler of bus errors knows it while it exists.
+// mlockall(MCL_FUTURE) does not apply to it: that would read the whole file into large folios.
 class Mapping {
   public:
     // The kernel does not read ahead for read_random and private_copy. write_dax is MAP_SYNC.
@@ -57,8 +58,13 @@ bool make_writable(const std::byte* begin, uint64_t length);
 // Makes every page of the range present and writable, so that no later store waits for one. It
 // changes no byte, whatever other threads store there meanwhile. Returns as make_writable.
 bool prefault(std::byte* begin, size_t length);
-// Takes the pages of a shared mapping out of this process's resident memory.
+// Begins to read exactly these pages. A fault would also read their neighbours.
+void read_ahead(const std::byte* from, uint64_t length);
+// Takes the pages of a shared mapping out of this process's resident memory, unless they are
+// locked.
 void unmap_pages(const std::byte* begin, uint64_t length);
+// Undoes mlockall for a whole mapping. Its first page may leave the resident memory.
+void unlock_if_locked(Bytes mapping);
 
 // The pages of a mapped range whose reading would raise SIGBUS, in order. The others are present
 // afterwards. Before Linux 5.14 it finds none.

@@ -175,6 +175,7 @@ void Pool::Impl::lay_out(const Probed& probed) {
     file_bytes = probed.file_bytes;
     space = space_of(superblock, pool->base(), probed.catalogue_offset);
     if (!read_only) space.unmap_pages = os::unmap_pages;
+    if (probed.can_sync_fail) space.read_ahead = os::read_ahead;
 }
 
 // From here on both copies verify. The mirror gets them when it begins to follow.

@@ -42,6 +42,8 @@ struct Space {
     std::byte* mirror = nullptr;  // The mapping of the whole mirror, if one is in use.
     // The pool's file, if `base` is a private mapping that the mirror has corrected.
     const std::byte* uncorrected = nullptr;
+    // As os::read_ahead. May be null.
+    void (*read_ahead)(const std::byte* from, uint64_t length) = nullptr;
 
     uint64_t span() const { return format::frame_space(segment_bytes); }  // LSNs per segment.
 

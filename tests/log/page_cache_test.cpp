@@ -4,18 +4,20 @@
 #include <linux/magic.h>
 #include <sys/mman.h>
 #include <sys/statfs.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 
 #include "fixture.hpp"
+#include "os/file.hpp"
 
 namespace cinnabar::log_test {
 namespace {
 
-uint64_t bytes_dirtied() {
-    std::ifstream file("/proc/thread-self/io");
+uint64_t io_counter(std::string_view name, const std::string& whose = "thread-self") {
+    std::ifstream file("/proc/" + whose + "/io");
     std::string key;
     for (uint64_t value = 0; file >> key >> value;)
-        if (key == "write_bytes:") return value;
+        if (key == name) return value;
     return 0;
 }
 
@@ -43,9 +45,9 @@ class DiskWrites : public LogTest {
     static void expect_small_forces(Stream& stream) {
         const auto page = static_cast<uint64_t>(::sysconf(_SC_PAGESIZE));
         constexpr uint64_t kForces = 20;
-        const uint64_t before = bytes_dirtied();
+        const uint64_t before = io_counter("write_bytes:");
         for (uint64_t i = 0; i < kForces; ++i) must(stream.append(pattern(i, 256)));
-        const uint64_t dirtied = bytes_dirtied() - before;
+        const uint64_t dirtied = io_counter("write_bytes:") - before;
         if (dirtied == 0) GTEST_SKIP() << "this file system or kernel counts no written bytes";
         EXPECT_LE(dirtied, kForces * 2 * page);
     }
@@ -60,6 +62,41 @@ TEST_P(DiskWrites, AreSmallAfterTheFileWasRead) {
     expect_small_forces(stream);
     read_from_the_disk();
     expect_small_forces(stream);
+}
+
+TEST_P(DiskWrites, AreSmallInAProcessThatLocksItsMemory) {
+    for (const int flags : {MCL_FUTURE, MCL_CURRENT}) {
+        expect_ends_well([&] {
+            std::filesystem::remove(path_);
+            fill(kMegabyte);
+            read_from_the_disk();
+            if (flags == MCL_FUTURE && ::geteuid() == 0) ::mlockall(flags);
+            Log log = open();
+            Stream stream = must(log.stream("s"));
+            if (flags == MCL_CURRENT && ::geteuid() == 0) ::mlockall(flags);
+            for (uint64_t i = 0; i < 200; ++i) must(stream.append(pattern(i, 3000)));
+            expect_small_forces(stream);
+        });
+    }
+}
+
+TEST_P(DiskWrites, ARestartReadsAPageOfEachFurtherSegment) {
+    std::vector<uint64_t> read;
+    for (const uint64_t segments : {16U, 160U}) {
+        std::filesystem::remove(path_);
+        create(256 << 10, 8 * kMegabyte + segments * (256 << 10));
+        {
+            Log log = open();
+            Stream stream = must(log.add_stream("s", Writers::one));
+            const auto record = pattern(0, 65'000);
+            for (uint64_t i = 0; i < 4 * segments; ++i) must(stream.append(record, lazy()));
+        }
+        ::posix_fadvise(must(os::File::open(path_)).descriptor(), 0, 0, POSIX_FADV_DONTNEED);
+        const uint64_t before = io_counter("read_bytes:", "self");
+        const Log log = open();
+        read.push_back(io_counter("read_bytes:", "self") - before);
+    }
+    EXPECT_LE(read[1], read[0] + 144 * static_cast<uint64_t>(::getpagesize()) + 4 * kMegabyte);
 }
 
 TEST_P(DiskWrites, AreSmallInACopyThatWasNeverSynced) {

@@ -16,6 +16,8 @@ void read_heads(const pool::Space& space, const ParallelFor& parallel_for, PoolS
     const size_t group = std::max<size_t>(kGroupBytes / space.segment_bytes, 16);
     parallel_for((count + group - 1) / group, [&](size_t n) {
         const size_t end = std::min((n + 1) * group, count);
+        for (size_t i = n * group; i < end && space.read_ahead != nullptr; ++i)
+            space.read_ahead(space.segments[i], format::kFramesOffset + format::kLineBytes);
         for (size_t i = n * group; i < end; ++i)
             scan.heads[i] = with_unlinked_frames(space, read_head(space, static_cast<uint32_t>(i)));
         pages.unmap(n * group, end);
