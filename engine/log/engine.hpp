@@ -111,6 +111,7 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
         found->second->close();
         found->second->with_ring([](SegmentRing<W>& ring) { ring.give_back_all(); });
         streams_.erase(found);
+        medium_.set_stream_count(streams_.size());
         keep_back();
         return {};
     }
@@ -248,7 +249,7 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
         if (options_.prepare_catalogue)
             if (auto done = options_.prepare_catalogue(catalogue); !done) return done;
         for (const auto& [name, core] : streams_)
-            core->parts().frames().prepare_pages_after(core->published());
+            core->parts().frames().pages().prepare_after({core->published(), core->published()});
         return fill_spares();
     }
 
@@ -280,6 +281,7 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
         const auto& core = streams_[start.name()] =
             std::make_shared<StreamCore<W>>(medium_, segments_, host, options_, start);
         requested_.add(core->parts().frames());
+        medium_.set_stream_count(streams_.size());
     }
 
     StreamCore<W>* core_of(uint32_t stream) const {

@@ -40,6 +40,7 @@ class LogCoreOn final : public LogCore {
             options.prepare_catalogue =
                 std::bind_front(&log::PagePreparer::prepare_catalogue, &pages_);
             options.prepare_headers = std::bind_front(&log::PagePreparer::prepare_headers, &pages_);
+            options.write_back = std::bind_front(&log::PagePreparer::write_back, &pages_);
             options.find_unreadable = os::read_ahead_and_probe;
             options.has_failed_write = &pages_.file_writes()->has_failed();
         } else {

@@ -12,6 +12,7 @@
 #include "format/layout.hpp"
 #include "os/extents.hpp"
 #include "os/stale_blocks.hpp"
+#include "os/thread.hpp"
 
 namespace cinnabar::medium {
 
@@ -181,6 +182,15 @@ void PageCache::make_way(const std::byte* from, size_t length) {
         unit.pages = Unit::Pages::unknown;
         unit.large_bytes = std::max(unit.large_bytes, static_cast<uint32_t>(covered_in(unit)));
     }
+}
+
+// A force waits for what the device has been given before, so the steps are small.
+void PageCache::write_back(const std::byte* from, size_t length) const {
+    constexpr uint64_t kStepBytes = uint64_t{512} << 10;
+    const os::NoCancellation during_an_append;
+    const uint64_t offset = offset_of(from).value();
+    for (uint64_t at = 0; at < length; at += kStepBytes)
+        file_.write_back({offset + at, std::min(kStepBytes, length - at)});
 }
 
 void PageCache::unmap(uint64_t offset, uint64_t length) const {

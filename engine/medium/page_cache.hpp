@@ -62,6 +62,8 @@ class PageCache {
     Result<void> prepare_headers(const std::byte* segment) const;
     // The caller is about to overwrite this range with a system call.
     void make_way(const std::byte* from, size_t length);
+    // As os::File::write_back. The next sync of the mapping reports a failure.
+    void write_back(const std::byte* from, size_t length) const;
 
   private:
     using Clock = std::chrono::steady_clock;

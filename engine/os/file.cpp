@@ -9,7 +9,9 @@
 #include <atomic>
 #include <tuple>
 
+#include "base/system_page.hpp"
 #include "os/dax.hpp"
+#include "os/file_system.hpp"
 #include "os/trial.hpp"
 
 namespace cinnabar::os {
@@ -118,6 +120,22 @@ Result<void> File::write_through(uint64_t offset, Bytes bytes) const {
 
 Result<void> File::sync() const {
     return ::fdatasync(descriptor_) == 0 ? Result<void>() : failed_to("sync", path_);
+}
+
+// On overlayfs sync_file_range does nothing, but a mapping is one of the real file.
+void File::write_back(ByteRange range) const {
+    const auto begin = static_cast<off_t>(whole_pages_of(range.offset_bytes));
+    const uint64_t length = range.offset_bytes % system_page_bytes() + range.length_bytes;
+    if (file_system_of(descriptor_).name != "overlayfs") {
+        ::sync_file_range(
+            descriptor_, begin, static_cast<off_t>(length),
+            SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
+        return;
+    }
+    void* const pages = ::mmap(nullptr, length, PROT_NONE, MAP_SHARED, descriptor_, begin);
+    if (pages == MAP_FAILED) return;
+    ::msync(pages, length, MS_SYNC);
+    ::munmap(pages, length);
 }
 
 Result<void> File::resize(uint64_t bytes) const {

@@ -85,6 +85,9 @@ class File {
 
     Result<void> write(uint64_t offset, Bytes bytes) const;
     Result<void> sync() const;
+    // Writes the dirty pages of a range to the device, and waits for that. They are not durable
+    // yet. It may consume this descriptor's write-back error, and no other's.
+    void write_back(ByteRange range) const;
     // Makes these bytes durable, and does not wait for the rest of the file as write_durably does.
     // Like a sync, it reports any write-back error of the file that this descriptor has not seen.
     Result<void> write_through(uint64_t offset, Bytes bytes) const;

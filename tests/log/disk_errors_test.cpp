@@ -22,6 +22,8 @@ namespace {
 // They run before and after each sync.
 std::function<void()> before_sync, after_sync;
 bool refuses_memory_files = false;
+// It is called with a function that does the write-back.
+std::function<void(const std::function<int()>&)> around_write_back;
 
 template <class... Arguments>
 long sync_call(long number, Arguments... arguments) {
@@ -45,6 +47,15 @@ extern "C" int fdatasync(int file) {
 extern "C" ssize_t pwritev2(int file, const iovec* parts, int count, off_t offset, int flags) {
     return sync_call(SYS_pwritev2, file, parts, count, offset, 0, flags);
 }
+extern "C" int sync_file_range(int file, off_t offset, off_t length, unsigned flags) {
+    int result = 0;
+    const auto call = [&] {
+        return result =
+                   static_cast<int>(::syscall(SYS_sync_file_range, file, offset, length, flags));
+    };
+    around_write_back ? around_write_back(call) : void(call());
+    return result;
+}
 extern "C" int memfd_create(const char* name, unsigned flags) noexcept {
     errno = ENOSYS;
     return refuses_memory_files ? -1 : static_cast<int>(::syscall(SYS_memfd_create, name, flags));
@@ -60,6 +71,7 @@ class DiskErrors : public FailingDiskTest {
   protected:
     void TearDown() override {
         before_sync = after_sync = nullptr;
+        around_write_back = nullptr;
         refuses_memory_files = false;
     }
 
@@ -422,6 +434,24 @@ TEST_P(DiskErrors, NoOtherCallTakesTheErrorFromAForce) {
         EXPECT_FALSE(stream.force(last));
         EXPECT_FALSE(log.close());
     }
+}
+
+TEST_P(DiskErrors, WritingBehindDoesNotTakeTheErrorFromAForce) {
+    create();
+    {
+        Log log = must(Log::open(pool()));
+        Stream stream = must(log.add_stream("large", Writers::one));
+        int failures = 0;
+        around_write_back = [&](const std::function<int()>& write) {
+            if (failures == 0) reject_writes();
+            failures += write() == 0 ? 0 : 1;
+            heal();
+        };
+        EXPECT_EQ(code_of(stream.append(pattern(0, 2 * kMegabyte))), Errc::io);
+        EXPECT_GT(failures, 0);
+    }
+    around_write_back = nullptr;
+    expect_appends_to_last();
 }
 
 TEST_P(DiskErrors, ACloseReportsAnErrorThatNoForceHasSeen) {

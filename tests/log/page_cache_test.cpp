@@ -7,6 +7,7 @@
 #include <sys/syscall.h>
 #include <sys/wait.h>
 
+#include "cinnabar/mirror.hpp"
 #include "fixture.hpp"
 #include "os/file.hpp"
 
@@ -125,6 +126,37 @@ TEST_P(DiskWrites, AreSmallFarFromWhereTheLogWasOpened) {
         expect_small_forces(stream);
     }
     EXPECT_EQ(read_all(stream).size(), 100U + 3 * 61);
+}
+
+// The sync that would have to write the backlog holds up the other stream.
+TEST_P(DiskWrites, OfABacklogDoNotWaitForASync) {
+    create(kMegabyte, 48 * kMegabyte);
+    must(set_mirror(path_, folder_ / "mirror"));
+    Log log = open();
+    Stream stream = must(log.add_stream("s", Writers::many));
+    must(log.add_stream("other", Writers::many));
+    const auto expect_few_dirty_pages = [&] {
+        constexpr long kCachestat = 451;
+        for (const auto& path : {path_, folder_ / "mirror"}) {
+            std::array<uint64_t, 5> whole_file = {}, pages = {};
+            if (::syscall(kCachestat, must(os::File::open(path)).descriptor(), &whole_file, &pages,
+                          0) != 0 ||
+                log.medium().file_system == "tmpfs")
+                GTEST_SKIP() << "this file system or kernel counts no dirty pages";
+            // The kernel counts whole folios, of up to 2 MiB.
+            EXPECT_LT((pages[1] + pages[2]) * static_cast<uint64_t>(::getpagesize()), 8 * kMegabyte)
+                << path;
+        }
+    };
+    const auto piece = pattern(0, 100'000);
+    for (const bool is_abandoned : {true, false}) {
+        RecordWriter record = must(stream.begin_record(lazy()));
+        for (int i = 0; i < 160; ++i) must(record.write(piece));
+        expect_few_dirty_pages();
+        if (!is_abandoned) must(record.finish());
+    }
+    for (int i = 0; i < 16'000; ++i) must(stream.append(Bytes(piece).first(1000), lazy()));
+    expect_few_dirty_pages();
 }
 
 // A reserved block that was never written, and is not cached, counts as a hole.

@@ -45,6 +45,11 @@ Result<void> PagePreparer::prepare_headers(const std::byte* segment) const {
     return done && mirror_cache_ ? mirror_cache_->prepare_headers(in_mirror(segment)) : done;
 }
 
+void PagePreparer::write_back(const std::byte* from, size_t length) const {
+    if (cache_) cache_->write_back(from, length);
+    if (mirror_cache_) mirror_cache_->write_back(in_mirror(from), length);
+}
+
 void PagePreparer::prefault(std::byte* from, size_t length) const {
     os::prefault(from, length);
     if (std::byte* const other = in_mirror(from)) os::prefault(other, length);

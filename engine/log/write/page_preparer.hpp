@@ -22,11 +22,12 @@ class PagePreparer {
     // Returns null unless a file is on a disk.
     medium::FileWrites* file_writes() { return is_for_disk() ? &writes_ : nullptr; }
 
-    // These take addresses in the pool. The first four are for a disk, as in PageCache.
+    // These take addresses in the pool. The first five are for a disk, as in PageCache.
     void prepare(const std::byte* from, size_t length);
     Result<void> prepare_catalogue(Bytes catalogue);
     void release_catalogue();
     Result<void> prepare_headers(const std::byte* segment) const;
+    void write_back(const std::byte* from, size_t length) const;
     void prefault(std::byte* from, size_t length) const;
     void grow(const pool::Grown& grown);
 

@@ -73,6 +73,10 @@ class PoolMedium {
 
     bool failed() const { return group_.failed(); }
 
+    // A stream's writes can hold up the forces of another one then.
+    bool has_several_streams() const { return streams_.load(std::memory_order_relaxed) > 1; }
+    void set_stream_count(size_t count) { streams_.store(count, std::memory_order_relaxed); }
+
     // Every sync of the page domain goes through the group.
     GroupCommit<W>& group() { return group_; }
     Result<void> sync(Site site, const std::byte* from, size_t length) {
@@ -197,6 +201,7 @@ class PoolMedium {
     const pool::Space& space_;
     M& medium_;
     GroupCommit<W> group_;
+    std::atomic<size_t> streams_{0};
     std::atomic<uint64_t> features_;  // The incompatible features that are durably set.
     mutable typename W::Mutex superblock_mutex_;
     mutable std::mutex grown_mutex_;  // Nothing waits while it is held.

@@ -123,6 +123,7 @@ class RunWriter {
         // Frames that were not erased could be recovered after later ones.
         const bool is_clean = !stream_.usable() || erase();
         if (!is_clean) stream_.close();
+        frames_.pages().rewind();
         end(run_.tail);
         lock.unlock();
         if (!is_clean) frames_.frontiers().give_up(stream_.usable().error());
@@ -274,6 +275,7 @@ class RunWriter {
         const StoreKind kind = stream_.is_page_domain ? StoreKind::cached : StoreKind::non_temporal;
         return place(lines_for(frame.payload_bytes)).map([&](const Place& taken) {
             frames_.store(taken, frame, parts, Site::run_store, kind);
+            frames_.pages().write_behind({frames_.durable(), taken.end()}, &run_.segments);
             return Lsn{taken.lsn};
         });
     }

@@ -15,6 +15,8 @@ struct WriteOptions {
     bool has_outside_readers = false;  // Other processes may be reading the pool.
     // Prepares a range of a pool on a disk for small forces (medium/page_cache.hpp). May be empty.
     std::function<void(const std::byte*, size_t)> prepare_pages;
+    // As PageCache::write_back. May be empty.
+    std::function<void(const std::byte*, size_t)> write_back;
     // It is set once a write to a file has failed (medium/file_writes.hpp). May be null.
     const std::atomic<bool>* has_failed_write = nullptr;
     // Has the forcer run a round. Errors: as Forcer::wake.

@@ -1,0 +1,85 @@
+// Looks after the cached pages of one stream on a disk. It changes no byte, and any thread may call
+// it.
+//
+// The pages after the tail are prepared for small forces (medium/page_cache.hpp).
+//
+// The pages before the tail are written behind. All streams of a pool share its syncs, so a sync
+// that had to write a long backlog would hold up the forces of the others. The writer of a backlog
+// therefore writes it to the device as it goes, outside of group commit.
+#pragma once
+
+#include <deque>
+
+#include "log/write/segment_ring.hpp"
+#include "medium/page_cache.hpp"
+
+namespace cinnabar::log {
+
+template <World W>
+class StreamPages {
+  public:
+    static constexpr uint64_t kBacklogBytesMax = uint64_t{1} << 20;
+
+    StreamPages(const StreamContext<W>& stream, const SegmentRing<W>& ring)
+        : stream_(stream), ring_(ring) {}
+
+    void note_large_write(uint64_t lsn) { last_large_write_.store(lsn, std::memory_order_relaxed); }
+
+    // Prepares for a force like the one that has just made this range durable. A stream of large
+    // forces or large frames gains nothing from single pages.
+    void prepare_after(format::LsnRange forced) {
+        constexpr uint64_t kSmallForceBytes = uint64_t{128} << 10;
+        const uint64_t lsn = forced.end, bytes = lsn - forced.begin;
+        const auto& prepare = stream_.options.prepare_pages;
+        if (!prepare || bytes >= kSmallForceBytes ||
+            last_large_write_.load(std::memory_order_relaxed) >=
+                std::max<uint64_t>(forced.begin, 1))
+            return;
+        const uint64_t ahead = bytes + (uint64_t{32} << 10);
+        uint64_t prepared = prepared_to_.load(std::memory_order_relaxed);
+        const uint64_t base_lsn = lsn / stream_.span * stream_.span;
+        const uint64_t end = std::min(lsn + 2 * ahead, base_lsn + stream_.span);
+        if (std::min(lsn + ahead, end) <= prepared) return;
+        const std::byte* base = ring_.base_if_live(base_lsn);
+        if (base == nullptr || !prepared_to_.compare_exchange_strong(prepared, end)) return;
+        prepare(base + format::kFramesOffset + (lsn - base_lsn), end - lsn);
+    }
+
+    // The range has been stored, and is not durable. A run passes its segments, because the ring
+    // does not list them yet.
+    [[gnu::noinline]] void write_behind(format::LsnRange stored,
+                                        const std::deque<LiveSegment>* run = nullptr) {
+        uint64_t written = written_to_.load(std::memory_order_relaxed);
+        uint64_t from = std::max(written, stored.begin);
+        if (stored.end < from + kBacklogBytesMax || !stream_.medium.has_several_streams() ||
+            !stream_.options.write_back ||
+            !written_to_.compare_exchange_strong(written, stored.end))
+            return;
+        for (uint64_t end = 0; from < stored.end; from = end) {
+            const uint64_t base_lsn = from / stream_.span * stream_.span;
+            end = std::min(stored.end, base_lsn + stream_.span);
+            const std::byte* const base =
+                run != nullptr && base_lsn >= run->front().base_lsn
+                    ? run->at((base_lsn - run->front().base_lsn) / stream_.span).base
+                    : ring_.base_if_live(base_lsn);
+            if (base != nullptr)
+                stream_.options.write_back(base + format::kFramesOffset + (from - base_lsn),
+                                           end - from);
+        }
+    }
+
+    // A run was abandoned, so its LSNs will be used again.
+    void rewind() {
+        written_to_.store(0, std::memory_order_relaxed);
+        note_large_write(0);
+    }
+
+  private:
+    const StreamContext<W>& stream_;
+    const SegmentRing<W>& ring_;
+    std::atomic<uint64_t> prepared_to_{0};
+    std::atomic<uint64_t> last_large_write_{0};  // Its LSN, which is never 0.
+    std::atomic<uint64_t> written_to_{0};
+};
+
+}  // namespace cinnabar::log
