@@ -30,6 +30,11 @@ struct FutexPark {
                 0);
     }
 
+    static void wait_briefly(std::atomic<uint32_t>& word, uint32_t expected,
+                             std::chrono::nanoseconds limit) {
+        wait(word, expected, limit);
+    }
+
     static void wake_all(std::atomic<uint32_t>& word) {
         syscall(SYS_futex, &word, FUTEX_WAKE_PRIVATE, INT32_MAX, nullptr, nullptr, 0);
     }

@@ -20,6 +20,8 @@ template <class P>
 concept Park = requires(std::atomic<uint32_t>& word, uint32_t expected,
                         std::optional<std::chrono::nanoseconds> timeout) {
     { P::wait(word, expected, timeout) } -> std::same_as<void>;
+    // The same, where the caller relies on the timeout.
+    { P::wait_briefly(word, expected, *timeout) } -> std::same_as<void>;
     { P::wake_all(word) } -> std::same_as<void>;
 
     // Makes every other thread of the process pass a full memory fence, so that a one-writer

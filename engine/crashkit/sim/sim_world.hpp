@@ -20,6 +20,9 @@ struct SimPark {
                      std::optional<std::chrono::nanoseconds>) {
         if (word.load() == expected) sleep_on(&word);
     }
+    static void wait_briefly(std::atomic<uint32_t>&, uint32_t, std::chrono::nanoseconds) {
+        switch_point();
+    }
     static void wake_all(std::atomic<uint32_t>& word) { wake_all_on(&word); }
     static bool can_fence_others() { return true; }
     static void fence_others() {}

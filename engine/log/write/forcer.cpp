@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/memory_shortage.hpp"
+#include "log/write/commit_delay.hpp"
 #include "os/thread.hpp"
 
 namespace cinnabar::log {
@@ -36,7 +37,7 @@ void Forcer::stop() {
 
 void Forcer::serve() {
     const OnMemoryShortage waits(OnMemoryShortage::wait);
-    constexpr Clock::duration kGatherMax = std::chrono::microseconds(100);
+    CommitDelay delay;
     Clock::time_point tick = period_ ? Clock::now() + *period_ : Clock::time_point::max();
     for (uint64_t served = 0;;) {
         std::unique_lock lock(mutex_);
@@ -52,11 +53,15 @@ void Forcer::serve() {
         const uint64_t served_before = std::exchange(served, requests_.load());
         round_(is_tick ? Due::published : Due::requested);
 
+        if (served == served_before) continue;
         const Clock::time_point end = Clock::now();
-        const Clock::time_point until = end + std::min((end - begin) / 2, kGatherMax);
-        const uint64_t in_flight = requests_ - served_before;
-        while (served != served_before && requests_ - served < in_flight && Clock::now() < until)
-            std::this_thread::yield();
+        const uint64_t expected = served + (requests_ - served_before);
+        delay.note_sync(end - begin);
+        delay.consider([&](std::chrono::nanoseconds limit) {
+            const uint64_t before = requests_;
+            while (requests_ < expected && Clock::now() < end + limit) std::this_thread::yield();
+            return requests_ != before || before >= expected;
+        });
     }
 }
 

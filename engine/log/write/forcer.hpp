@@ -3,8 +3,8 @@
 //
 // An event loop makes a new request for each one that has completed. If the next round began at
 // once, the loop's requests would take turns in two halves, each with a sync of its own. So after a
-// round the thread yields until as many requests are pending as were in flight, but for at most
-// half the time of that round, and 100 microseconds.
+// round the thread yields until as many requests are pending as were in flight, within the limits
+// of CommitDelay.
 #pragma once
 
 #include <atomic>

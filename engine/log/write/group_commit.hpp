@@ -6,7 +6,9 @@
 // range that spans all bytes of the round. The other writers sleep until the leader wakes them.
 // The last of them to wake up starts the next round. Most of the others have appended again by
 // then, so a busy pool syncs for nearly all writers at once instead of for two halves in turn.
-// There is no timer, and a lone writer neither sleeps nor wakes another thread.
+// That fails with very few writers, because the next leader starts before the last one is back. So
+// a leader may wait briefly for as many writers as were busy (commit_delay.hpp). A lone writer
+// neither sleeps nor wakes another thread.
 //
 // A writer can join only when the frames before its own have been stored. If one of those is held
 // up, by a page fault for example, all later writers would sleep twice: for the frame and for the
@@ -33,6 +35,7 @@
 #include <mutex>
 #include <utility>
 
+#include "log/write/commit_delay.hpp"
 #include "seam/world.hpp"
 
 namespace cinnabar::log {
@@ -100,13 +103,17 @@ class GroupCommit {
     // `needed_lsn`. If the stream's newest request covers these, the writer waits for that round,
     // even a running one, and `end_lsn` becomes that request's.
     Ticket join(const SyncRange& range, Request& newest, uint64_t needed_lsn, uint64_t& end_lsn) {
-        const std::lock_guard lock(mutex_);
-        if (newest.end_lsn >= needed_lsn) {
-            if (!M::mutant(Mutant::sync_credited_with_more)) end_lsn = newest.end_lsn;
-            return follow_locked(newest.round);
-        }
-        const Ticket ticket = join_locked(range);
-        newest = {.end_lsn = end_lsn, .round = ticket.round, .has_deputy = false};
+        std::unique_lock lock(mutex_);
+        const bool is_covered = newest.end_lsn >= needed_lsn;
+        const Ticket ticket = is_covered ? follow_locked(newest.round) : join_locked(range);
+        if (!is_covered)
+            newest = {.end_lsn = end_lsn, .round = ticket.round, .has_deputy = false};
+        else if (!M::mutant(Mutant::sync_credited_with_more))
+            end_lsn = newest.end_lsn;
+        const bool ends_delay =
+            open_writers() >= busy_writers_ && std::exchange(is_delayed_, false);
+        lock.unlock();
+        if (ends_delay) wake(next_leader_.word);
         return ticket;
     }
 
@@ -145,7 +152,9 @@ class GroupCommit {
     }
 
   private:
+    using Clock = std::chrono::steady_clock;
     static constexpr uint64_t kNoRound = UINT64_MAX;
+    static constexpr uint32_t kAwaitedWritersMax = 4;
 
     struct Offer {
         SyncRange range;
@@ -163,6 +172,10 @@ class GroupCommit {
     // The running and the open round sleep on different words, so that a wake-up disturbs only the
     // writers that it concerns.
     Sleepers& followers_of(uint64_t round) { return followers_[round % 2]; }
+
+    uint32_t open_writers() {
+        return followers_of(open_round_).count + (open_range_.empty() ? 0 : 1);
+    }
 
     Ticket join_locked(const SyncRange& range) {
         const bool running = finished_.load(std::memory_order_relaxed) + 1 < open_round_;
@@ -198,11 +211,26 @@ class GroupCommit {
         if (still_asleep_.fetch_sub(1, std::memory_order_acq_rel) == 1) vacate(round);
     }
 
+    // The leader of the open round calls it. Returns whether they have come.
+    bool await_busy_writers(std::unique_lock<typename W::Mutex>& lock,
+                            std::chrono::nanoseconds limit) {
+        is_delayed_ = true;
+        const uint32_t seen = next_leader_.word.load(std::memory_order_acquire);
+        lock.unlock();
+        W::Park::wait_briefly(next_leader_.word, seen, limit);
+        lock.lock();
+        return !std::exchange(is_delayed_, false);
+    }
+
     Result<void> lead(Site site, uint64_t round) {
         await(vacated_, round - 1, next_leader_.word);
         SyncRange range;
+        bool is_shared = false;
         {
-            const std::lock_guard lock(mutex_);
+            std::unique_lock lock(mutex_);
+            if (site == Site::page_sync && open_writers() < busy_writers_)
+                delay_.consider([&](auto limit) { return await_busy_writers(lock, limit); });
+            is_shared = busy_writers_ > 1;
             range = std::exchange(open_range_, {});
             if (offer_.round == round && offer_.range.begin <= range.end + offer_.gap_max &&
                 range.begin <= offer_.range.end + offer_.gap_max) {
@@ -215,8 +243,10 @@ class GroupCommit {
             end_round(round);
             return fail(pool_failed_error());
         }
+        const Clock::time_point begin = is_shared ? Clock::now() : Clock::time_point();
         auto synced = medium_.sync(site, mapping_.load(std::memory_order_acquire) + range.begin,
                                    range.end - range.begin);
+        if (is_shared) delay_.note_sync(Clock::now() - begin);
         if (synced || M::mutant(Mutant::failure_forgotten)) {
             end_round(round);
             return synced;
@@ -236,6 +266,7 @@ class GroupCommit {
         {
             const std::lock_guard lock(mutex_);
             followers = std::exchange(followers_of(round).count, 0);
+            busy_writers_ = std::min(1 + followers + open_writers(), kAwaitedWritersMax);
             still_asleep_.store(followers, std::memory_order_relaxed);
             finished_.store(round, std::memory_order_release);
         }
@@ -270,6 +301,9 @@ class GroupCommit {
     uint64_t open_round_ = 1;
     SyncRange open_range_;
     Offer offer_;
+    uint32_t busy_writers_ = 1;              // So many were in a round when the last one finished.
+    bool is_delayed_ = false;                // The leader of the open round waits for them.
+    CommitDelay delay_;                      // It belongs to the leader whose turn it is.
     std::atomic<uint64_t> finished_{0};      // The last finished round. Written under mutex_.
     std::atomic<uint64_t> vacated_{0};       // The same, once all its followers have woken up.
     std::atomic<uint32_t> still_asleep_{0};  // Followers of the last finished round.
