@@ -35,7 +35,7 @@ Result<std::optional<Record>> Reader::next() {
     return core_->take_back().next();
 }
 Result<std::optional<Record>> Reader::next(std::chrono::nanoseconds timeout) {
-    auto record = core_->take_back().next();
+    auto record = core_->take_back().next(ReaderCore::Payload::whole, ReaderCore::AtEnd::will_wait);
     if (!record || *record) return record;
     return core_->wait(timeout).and_then([this](bool has_record) {
         return has_record ? core_->next() : Result<std::optional<Record>>();

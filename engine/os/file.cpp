@@ -3,6 +3,7 @@
 #include <sys/mman.h>
 #include <sys/random.h>
 #include <sys/resource.h>
+#include <sys/sysmacros.h>
 #include <sys/uio.h>
 
 #include <array>
@@ -15,6 +16,25 @@
 #include "os/trial.hpp"
 
 namespace cinnabar::os {
+
+namespace {
+
+// Older container runtimes refuse statx.
+std::optional<struct stat> brief_status_at(int folder, const char* path, int flags) {
+    struct statx found = {};
+    struct stat status = {};
+    if (::statx(folder, path, flags, STATX_TYPE | STATX_INO | STATX_NLINK | STATX_SIZE, &found) !=
+        0)
+        return ::fstatat(folder, path, &status, flags) == 0 ? std::optional(status) : std::nullopt;
+    status.st_dev = makedev(found.stx_dev_major, found.stx_dev_minor);
+    status.st_ino = found.stx_ino;
+    status.st_mode = found.stx_mode;
+    status.st_nlink = found.stx_nlink;
+    status.st_size = static_cast<off_t>(found.stx_size);
+    return status;
+}
+
+}  // namespace
 
 Descriptor Descriptor::open(const std::filesystem::path& path, int flags, mode_t mode) {
     return adopt(::open(path.c_str(), flags | O_CLOEXEC | O_NOCTTY, mode));
@@ -152,6 +172,14 @@ Result<void> File::resize(uint64_t bytes) const {
 std::optional<struct stat> status_of(const std::filesystem::path& path) {
     struct stat status = {};
     return ::stat(path.c_str(), &status) == 0 ? std::optional(status) : std::nullopt;
+}
+
+std::optional<struct stat> status_without_times(const File& file) {
+    return brief_status_at(file.descriptor(), "", AT_EMPTY_PATH);
+}
+
+std::optional<struct stat> status_without_times(const std::filesystem::path& path) {
+    return brief_status_at(AT_FDCWD, path.c_str(), 0);
 }
 
 bool is_same_file(const std::optional<struct stat>& one, const std::optional<struct stat>& other) {

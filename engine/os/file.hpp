@@ -106,6 +106,10 @@ class File {
 };
 
 std::optional<struct stat> status_of(const std::filesystem::path& path);
+// These give only the device, the inode, the type, the links and the size. Once a process has asked
+// for a file's times, the next write changes its inode, which a sync may then have to write.
+std::optional<struct stat> status_without_times(const File& file);
+std::optional<struct stat> status_without_times(const std::filesystem::path& path);
 // It is false if either is unknown.
 bool is_same_file(const std::optional<struct stat>& one, const std::optional<struct stat>& other);
 // As fchown, but a filter of system calls that would kill the process gives EPERM.

@@ -46,6 +46,11 @@ class LogInstructions : public LogTest {
         return true;
     }
 
+    // Stepping is so slow that a force on a disk may count as one after a pause.
+    static void drop_wake_up(Steps& steps) {
+        if (!steps.empty() && steps.back().address == SYS_futex) steps.pop_back();
+    }
+
     // Where they begin, if they are one after another of this kind and so many bytes in all, each
     // once; null if they are not.
     static const std::byte* run_of(Steps steps, Kind kind, uint64_t bytes) {
@@ -85,6 +90,7 @@ TEST_P(LogInstructions, AForcedRecordIsDurableWhenItsAppendReturns) {
             Steps steps = second_of_two([&](Bytes record) { must(stream.append(record)); });
             SCOPED_TRACE(testing::PrintToString(steps));
             if (GetParam().emulate == Emulate::no) {
+                drop_wake_up(steps);
                 // A record that is alone in its sync is written with a system call.
                 ASSERT_EQ(steps.size(), 5u);
                 EXPECT_EQ(steps[3].address, static_cast<uintptr_t>(SYS_pwrite64));
@@ -118,6 +124,7 @@ TEST_P(LogInstructions, ALazyRecordIsDurableOnceItIsForced) {
     Steps steps = medium::single_step({}, [&] { must(stream.force(last)); });
     SCOPED_TRACE(testing::PrintToString(steps));
     if (GetParam().emulate == Emulate::no) {
+        drop_wake_up(steps);
         ASSERT_EQ(steps.size(), 1u);
         EXPECT_EQ(steps[0].kind, Kind::msync);
         EXPECT_TRUE(holds(

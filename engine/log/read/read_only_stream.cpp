@@ -5,6 +5,7 @@
 
 #include "base/shared_word.hpp"
 #include "medium/pmem_medium.hpp"
+#include "os/shared_futex.hpp"
 
 namespace cinnabar::log {
 
@@ -162,7 +163,16 @@ Error ReadOnlyStream::missing(uint64_t lsn) const {
             std::nullopt};
 }
 
-// The writer wakes no other process, which would cost it a system call for each force.
+// On a disk, the writer wakes its readers with the first force after a pause.
+void ReadOnlyStream::sleep_unless_above(uint64_t lsn, std::chrono::nanoseconds timeout) const {
+    const format::StreamLine* const line = pool_.domain == Domain::page && pool_.is_moving()
+                                               ? pool_.space()->line_of(number())
+                                               : nullptr;
+    if (line == nullptr) return std::this_thread::sleep_for(timeout);
+    const uint64_t seen = load_shared(line->announced);
+    if (seen <= lsn || durable() <= lsn) os::sleep_on_shared(line->announced, seen, timeout);
+}
+
 void ReadOnlyStream::wait_above(uint64_t lsn, Frontier, std::chrono::nanoseconds timeout) {
     using namespace std::chrono_literals;
     timeout = std::min<std::chrono::nanoseconds>(timeout, 250ms);  // The reader checks the file.
@@ -170,7 +180,7 @@ void ReadOnlyStream::wait_above(uint64_t lsn, Frontier, std::chrono::nanoseconds
     for (std::chrono::nanoseconds waited{0}; waited < timeout;
          waited = std::chrono::steady_clock::now() - start) {
         const auto pause = std::clamp<std::chrono::nanoseconds>(waited / 64, 200us, 1ms);
-        std::this_thread::sleep_for(std::min(pause, timeout - waited));
+        sleep_unless_above(lsn, std::min(pause, timeout - waited));
         if (durable() > lsn || !usable()) return;
     }
 }

@@ -68,6 +68,7 @@ class ReadOnlyStream final : public ReadableStream {
     void read_chain(const pool::Space& space) const;
     std::optional<format::SegmentLife> find(const pool::Space& space, uint64_t ordinal) const;
 
+    void sleep_unless_above(uint64_t lsn, std::chrono::nanoseconds timeout) const;
     Error missing(uint64_t lsn) const;
 
     const ReadOnlyPool& pool_;

@@ -208,11 +208,12 @@ Result<Bytes> ReaderCore::assemble(uint64_t size) {
     return Bytes(assembled_.get(), size);
 }
 
-Result<std::optional<Record>> ReaderCore::next(Payload payload) {
+Result<std::optional<Record>> ReaderCore::next(Payload payload, AtEnd at_end) {
     if (auto ok = begin_call(); !ok) return fail(std::move(ok.error()));
     Entry entry;
     const auto found = find_next(entry);
     if (!found) return fail(found.error());
+    if (!*found && at_end == AtEnd::will_wait) return std::nullopt;
     if (!*found)
         return stream_->check_not_replaced(false).map([] { return std::optional<Record>(); });
     if (entry.kind == Entry::Kind::record && !entry.is_large()) [[likely]] {
@@ -250,12 +251,15 @@ Result<size_t> ReaderCore::next_many(std::span<Record> records) {
 }
 
 Result<bool> ReaderCore::wait(std::chrono::nanoseconds timeout) {
+    constexpr std::chrono::nanoseconds kUncheckedWait = std::chrono::milliseconds(100);
     const auto start = std::chrono::steady_clock::now();
     for (Entry entry;;) {
         if (auto ok = begin_call(); !ok) return fail(std::move(ok.error()));
         if (auto found = find_next(entry); !found || *found) return found;
-        if (auto same = stream_->check_not_replaced(true); !same) return fail(same.error());
         const std::chrono::nanoseconds waited = std::chrono::steady_clock::now() - start;
+        // The check takes system calls, which a reader that follows a busy writer does not need.
+        if (waited >= std::min(timeout, kUncheckedWait))
+            if (auto same = stream_->check_not_replaced(true); !same) return fail(same.error());
         if (waited >= timeout) return false;
         stream_->wait_above(position_, frontier_, timeout - waited);
     }

@@ -10,6 +10,7 @@ class ReaderCore {
   public:
     // How a large record is delivered.
     enum class Payload : uint8_t { whole, in_pieces };
+    enum class AtEnd : uint8_t { check_file, will_wait };
     // Whether a record may be below the low-water mark.
     enum class Reach : uint8_t { pool, archive };
 
@@ -31,7 +32,8 @@ class ReaderCore {
     }
 
     // These implement Reader.
-    Result<std::optional<Record>> next(Payload payload = Payload::whole);
+    Result<std::optional<Record>> next(Payload payload = Payload::whole,
+                                       AtEnd at_end = AtEnd::check_file);
     Result<Bytes> next_piece();
     Result<size_t> next_many(std::span<Record> records);
     Result<std::optional<Record>> previous();

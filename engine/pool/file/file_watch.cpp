@@ -27,7 +27,7 @@ FileWatch::FileWatch(const os::File& file, uint64_t file_bytes)
 
 Result<void> FileWatch::check_content() const {
     const uint64_t bytes_min = bytes_min_;  // A growth may end during this call.
-    const auto status = file_.status();
+    const auto status = os::status_without_times(file_);
     // Programs such as cp cannot write to a DAX device.
     if (!status || !S_ISREG(status->st_mode)) return {};
     const auto bytes = static_cast<uint64_t>(status->st_size);

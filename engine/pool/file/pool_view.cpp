@@ -242,12 +242,12 @@ bool PoolView::maps_lower_layer() const {
 }
 
 Result<void> PoolView::check_not_replaced(bool needs_name) const {
-    const auto own = file_.status();
+    const auto own = os::status_without_times(file_);
     if (!own) return {};
     if (maps_lower_layer())
         return fail(Errc::replaced, "overlayfs has copied " + quoted(path_) +
                                         " for a writer while it was being read; open it again");
-    const auto named = os::status_of(absolute_path_);
+    const auto named = os::status_without_times(absolute_path_);
     bool is_replaced = named ? !os::is_same_file(named, own) : needs_name && own->st_nlink == 0;
     if (const auto now = file_.read_value<format::Superblock>(catalogue_offset_)) {
         const std::lock_guard lock(mutex_);
