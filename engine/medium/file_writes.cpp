@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "base/crc32c.hpp"
+#include "base/system_page.hpp"
 #include "base/thread_exit.hpp"
 #include "format/frame.hpp"
 #include "medium/store_frame.hpp"
@@ -28,18 +29,11 @@ constexpr uint64_t kPayloadBytesMin = 4000;
 // large folio. A store through the mapping would have all of that written.
 constexpr uint64_t kAfterLargeBytes = 8192;
 
-// It holds the largest frame of a default segment, and fits a processor's second-level cache.
+// It holds the largest frame of a default segment and a page, and fits a processor's second-level
+// cache.
 struct alignas(format::kLineBytes) Staging {
-    std::array<std::byte, size_t{256} << 10> bytes;
+    std::array<std::byte, size_t{320} << 10> bytes;
 };
-
-// Returns null if there is no memory.
-Staging* staging_of_this_thread() {
-    static const AtThreadExit owner([](void* staging) { delete static_cast<Staging*>(staging); });
-    if (void* const known = owner.get()) return static_cast<Staging*>(known);
-    std::unique_ptr<Staging> staging(new (std::nothrow) Staging);
-    return staging && owner.set(staging.get()) ? staging.release() : nullptr;
-}
 
 // Copies the header, the parts, and then zeros, a buffer at a time.
 class FrameBytes {
@@ -69,6 +63,14 @@ class FrameBytes {
 
 }  // namespace
 
+std::span<std::byte> staging_of_this_thread() {
+    static const AtThreadExit owner([](void* staging) { delete static_cast<Staging*>(staging); });
+    if (void* const known = owner.get()) return static_cast<Staging*>(known)->bytes;
+    std::unique_ptr<Staging> staging(new (std::nothrow) Staging);
+    if (!staging || !owner.set(staging.get())) return {};
+    return staging.release()->bytes;
+}
+
 // The checksum is that of the copy, so it is right even if the caller's buffers change meanwhile.
 bool FileWrites::store_frame(std::byte* to, const FrameWords& header, std::span<const Bytes> parts,
                              uint32_t seed, StoreKind kind) {
@@ -84,24 +86,20 @@ bool FileWrites::store_frame(std::byte* to, const FrameWords& header, std::span<
         !is_alone)
         return !make_writable(to, length);
     const Target target = target_of(to, length);
-    Staging* const staging = target.cache != nullptr ? staging_of_this_thread() : nullptr;
-    if (staging == nullptr) return !make_writable(to, length);
+    const auto staging =
+        target.cache != nullptr ? staging_of_this_thread() : std::span<std::byte>();
+    if (staging.empty()) return !make_writable(to, length);
 
-    if (length >= kLargeWriteBytes) {
-        target.cache->make_way(to, length);
-        last_large_ends_[next_large_++ % last_large_ends_.size()].store(address + length,
-                                                                        std::memory_order_relaxed);
-    }
-    if (length <= staging->bytes.size()) {
-        medium::store_frame(staging->bytes.data(), header, parts, seed, StoreKind::cached);
-        write(target, 0, std::span(staging->bytes).first(length));
+    prepare_large_write(target, to, length);
+    if (length <= staging.size()) {
+        medium::store_frame(staging.data(), header, parts, seed, StoreKind::cached);
+        write(target, 0, staging.first(length));
         return true;
     }
     FrameBytes frame(header, parts);
     uint32_t checksum = seed;
-    for (uint64_t at = 0; at < length; at += staging->bytes.size()) {
-        const auto piece =
-            std::span(staging->bytes).first(std::min(staging->bytes.size(), length - at));
+    for (uint64_t at = 0; at < length; at += staging.size()) {
+        const auto piece = staging.first(std::min(staging.size(), length - at));
         frame.fill(piece);
         checksum = crc32c(checksum, piece.data(), piece.size());
         write(target, at, piece);
@@ -113,8 +111,17 @@ bool FileWrites::store_frame(std::byte* to, const FrameWords& header, std::span<
 bool FileWrites::copy(std::byte* to, Bytes from) {
     const Target target = target_of(to, from.size());
     if (target.cache == nullptr) return !make_writable(to, from.size());
+    prepare_large_write(target, to, from.size());
     write(target, 0, from);
     return true;
+}
+
+void FileWrites::prepare_large_write(const Target& target, const std::byte* to, uint64_t length) {
+    if (length < kLargeWriteBytes) return;
+    target.cache->make_way(to, length);
+    // The write may end with zeros, which the next frame replaces.
+    last_large_ends_[next_large_++ % last_large_ends_.size()].store(
+        whole_pages_of(reinterpret_cast<uintptr_t>(to) + length - 1), std::memory_order_relaxed);
 }
 
 bool FileWrites::make_writable(const std::byte* to, uint64_t length) {
@@ -173,8 +180,9 @@ FileWrites::Target FileWrites::target_of(const std::byte* to, uint64_t length) c
 
 void FileWrites::write(const Target& target, uint64_t at, Bytes bytes) {
     const os::NoCancellation between_taking_and_publishing;
-    const Result<void> written = target.cache->file().write(target.offset + at, bytes);
-    if (!written) record_failure(written.error().message);
+    const os::File& file = target.cache->file();
+    if (os::write_within_limit(file.descriptor(), target.offset + at, bytes) < 0)
+        record_failure(os::failed_to("write", file.path()).value().message);
 }
 
 void FileWrites::record_failure(std::string message) {

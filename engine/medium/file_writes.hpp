@@ -24,6 +24,9 @@
 
 namespace cinnabar::medium {
 
+// Memory in which frames are put together for a system call. It is empty if there is none.
+std::span<std::byte> staging_of_this_thread();
+
 class FileWrites {
   public:
     // Call it before all other methods. The cache outlives this object.
@@ -52,6 +55,7 @@ class FileWrites {
     // Returns whether the frame is likely to be the only one of its sync.
     bool count_frame();
     Target target_of(const std::byte* to, uint64_t length) const;
+    void prepare_large_write(const Target& target, const std::byte* to, uint64_t length);
     void write(const Target& target, uint64_t at, Bytes bytes);
     void record_failure(std::string message);
 

@@ -87,15 +87,19 @@ std::optional<uint64_t> PageCache::offset_of(const std::byte* at) const {
     return mapping == nullptr ? std::nullopt : std::optional<uint64_t>(at - mapping->data());
 }
 
-void PageCache::prepare(const std::byte* from, size_t length) {
+void PageCache::prepare(const std::byte* from, size_t length, Writes writes) {
     const std::lock_guard lock(mutex_);
     const auto* const mapping = mapping_of(from);
     if (mapping == nullptr) return;
     // Dirty folios cannot be dropped, and a file that was just copied has many.
     if (!std::exchange(synced_, true)) (void)file_.sync();
     const auto begin = static_cast<uint64_t>(from - mapping->data());
+    const auto needs_read = [&](uint64_t unit) {
+        return writes == Writes::partial_pages || !try_clear(unit);
+    };
     uint64_t index = begin / kUnitBytes;
     for (; index * kUnitBytes < begin + length; ++index) {
+        if (!needs_read(index)) continue;
         request(index);
         Unit& unit = units_[index];
         if (unit.pages == Unit::Pages::mapped) continue;
@@ -111,14 +115,13 @@ void PageCache::prepare(const std::byte* from, size_t length) {
             dirty_unwritten_blocks(file_, mapping->data(), offset, bytes))
             advise(offset, bytes, POSIX_FADV_DONTNEED);
     }
-    if (index < units_.size()) request(index);
+    if (index < units_.size() && needs_read(index)) request(index);
 }
 
 // The kernel drops only folios that lie wholly within the range that it is given, so the range
 // takes in the neighbours that may share one. It does not drop mapped pages. Those that this class
 // has mapped stay so, and a segment that is reused is not read from the disk again.
-void PageCache::request(uint64_t unit) {
-    if (units_[unit].is_fresh()) return;
+void PageCache::drop_large_folios(uint64_t unit) {
     const auto may_share = [&](uint64_t other) {
         return other < units_.size() && other / kUnitsPerFolioMax == unit / kUnitsPerFolioMax &&
                !units_[other].is_fresh();
@@ -130,6 +133,31 @@ void PageCache::request(uint64_t unit) {
     for (uint64_t other = first; other < end; ++other)
         if (units_[other].pages != Unit::Pages::mapped) unmap(other * kUnitBytes, kUnitBytes);
     advise(first * kUnitBytes, (end - first) * kUnitBytes, POSIX_FADV_DONTNEED);
+}
+
+// Prepares for writes of whole pages, once for all units that may share a folio. Returns false if
+// there are reserved blocks to write. Reading those does not involve the device.
+bool PageCache::try_clear(uint64_t unit) {
+    if (!units_[unit].is_cleared && !units_[unit].is_fresh()) {
+        drop_large_folios(unit);
+        const uint64_t first = unit / kUnitsPerFolioMax * kUnitsPerFolioMax;
+        const uint64_t count = std::min(kUnitsPerFolioMax, units_.size() - first);
+        const bool is_written =
+            std::ranges::none_of(os::extents_of(file_, {first * kUnitBytes, count * kUnitBytes})
+                                     .value_or(std::vector<os::Extent>()),
+                                 &os::Extent::is_unwritten);
+        for (Unit& other : std::span(units_).subspan(first, count)) {
+            other.is_cleared = true;
+            other.has_written_blocks |= is_written;
+            other.large_bytes = 0;
+        }
+    }
+    return units_[unit].has_written_blocks;
+}
+
+void PageCache::request(uint64_t unit) {
+    if (units_[unit].is_fresh()) return;
+    drop_large_folios(unit);
     // Unlike a read or a fault, this advice allocates the smallest folios.
     advise(unit * kUnitBytes, kUnitBytes, POSIX_FADV_WILLNEED);
     units_[unit].pages = Unit::Pages::requested;
@@ -138,7 +166,7 @@ void PageCache::request(uint64_t unit) {
 }
 
 Result<void> PageCache::prepare_catalogue(Bytes catalogue) {
-    prepare(catalogue.data(), catalogue.size());
+    prepare(catalogue.data(), catalogue.size(), Writes::partial_pages);
     if (!os::find_unreadable(catalogue.data(), catalogue.size()).empty())
         return os::failed_to("read the catalogue of", file_.path(), EIO);
     locked_catalogue_.emplace(file_,
@@ -166,6 +194,7 @@ void PageCache::make_way(const std::byte* from, size_t length) {
     const uint64_t end = begin + length;
     const std::span touched(units_.begin() + static_cast<ptrdiff_t>(begin / kUnitBytes),
                             (end - 1) / kUnitBytes - begin / kUnitBytes + 1);
+    for (Unit& unit : touched) unit.is_cleared = false;
     const uint64_t last_unit = (end - 1) / kUnitBytes * kUnitBytes;
     const auto covered_in = [&](const Unit& unit) {
         return &unit == &touched.back() ? end - last_unit : kUnitBytes;

@@ -38,6 +38,9 @@ inline constexpr uint64_t kLargeWriteBytes = uint64_t{32} << 10;
 Result<void> write_reserved_blocks(const os::File& file, std::byte* base, uint64_t offset,
                                    uint64_t length);
 
+// How a stream writes the pages that it enters. Whole pages need not be read first.
+enum class Writes : uint8_t { partial_pages, whole_pages };
+
 class PageCache {
   public:
     // `mapping` is a shared, writable mapping of the whole file. `file` must not share the
@@ -52,7 +55,7 @@ class PageCache {
     std::optional<uint64_t> offset_of(const std::byte* at) const;
 
     // Prepares a range of a mapping for small forces, and begins to read what follows it.
-    void prepare(const std::byte* from, size_t length);
+    void prepare(const std::byte* from, size_t length, Writes writes);
     // Prepares the catalogue, and keeps it in memory: the log reads it without probing. The open
     // calls it, and the close calls release_catalogue(). Errors: io.
     Result<void> prepare_catalogue(Bytes catalogue);
@@ -74,6 +77,7 @@ class PageCache {
 
         Pages pages = Pages::unknown;
         bool has_written_blocks = false;
+        bool is_cleared = false;
         uint32_t large_bytes = 0;  // Large writes have made way up to here.
         Clock::time_point since;   // For the last two states.
 
@@ -82,7 +86,9 @@ class PageCache {
 
     // The caller of these holds the mutex.
     const std::span<std::byte>* mapping_of(const std::byte* at) const;
+    void drop_large_folios(uint64_t unit);
     void request(uint64_t unit);
+    bool try_clear(uint64_t unit);
     void unmap(uint64_t offset, uint64_t length) const;
     void advise(uint64_t offset, uint64_t length, int advice) const;
 

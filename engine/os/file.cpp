@@ -68,6 +68,10 @@ ssize_t write_at(int descriptor, uint64_t offset, Bytes bytes) {
         errno = EFBIG;
         return -1;
     }
+    return write_within_limit(descriptor, offset, bytes);
+}
+
+ssize_t write_within_limit(int descriptor, uint64_t offset, Bytes bytes) {
     for (size_t done = 0; done < bytes.size();) {
         const ssize_t count = TEMP_FAILURE_RETRY(::pwrite(
             descriptor, &bytes[done], bytes.size() - done, static_cast<off_t>(offset + done)));

@@ -47,6 +47,8 @@ class Descriptor {
 // -1 and set errno. A read is short only at the end of the file. A write raises no SIGXFSZ.
 ssize_t read_at(int descriptor, uint64_t offset, std::span<std::byte> to);
 ssize_t write_at(int descriptor, uint64_t offset, Bytes bytes);
+// The same for a caller that has just asked is_allowed_size().
+ssize_t write_within_limit(int descriptor, uint64_t offset, Bytes bytes);
 
 // Copies share the descriptor. Any thread may use them.
 class File {

@@ -92,9 +92,9 @@ TEST_P(LogInstructions, AForcedRecordIsDurableWhenItsAppendReturns) {
             if (GetParam().emulate == Emulate::no) {
                 drop_wake_up(steps);
                 // A record that is alone in its sync is written with a system call.
-                ASSERT_EQ(steps.size(), 5u);
-                EXPECT_EQ(steps[3].address, static_cast<uintptr_t>(SYS_pwrite64));
-                steps.erase(steps.begin(), steps.begin() + 4);
+                ASSERT_EQ(steps.size(), 4u);
+                EXPECT_EQ(steps[2].address, static_cast<uintptr_t>(SYS_pwrite64));
+                steps.erase(steps.begin(), steps.begin() + 3);
                 EXPECT_EQ(steps[0].kind, Kind::msync);
                 EXPECT_TRUE(holds(
                     reinterpret_cast<const std::byte*>(steps[0].address + steps[0].bytes - kFrame),

@@ -128,6 +128,41 @@ TEST_P(DiskWrites, AreSmallFarFromWhereTheLogWasOpened) {
     EXPECT_EQ(read_all(stream).size(), 100U + 3 * 61);
 }
 
+TEST_P(DiskWrites, OfWholePagesAreSmallAfterALapOfLargeRecords) {
+    create(kMegabyte, 12 * kMegabyte);
+    Log log = open();
+    Stream stream = must(log.add_stream("s", Writers::one));
+    const ServiceId service = must(log.add_service("s", "service"));
+    uint64_t before = 0, appended = 0;
+    for (const size_t bytes : {12'000U, 200'000U, 12'000U}) {
+        const auto record = pattern(0, bytes);
+        before = io_counter("write_bytes:");
+        for (appended = 0; stream.append(record);) appended += bytes;
+        must(log.release(service, stream.durable()));
+    }
+    EXPECT_LT(io_counter("write_bytes:") - before, 3 * appended);
+}
+
+TEST_P(DiskWrites, OfWholePagesReadNoneAndABatchTakesOneCall) {
+    create(kMegabyte, 24 * kMegabyte);
+    Log log = open();
+    Stream stream = must(log.add_stream("s", Writers::one));
+    for (uint64_t i = 0; i < 100; ++i) must(stream.append(pattern(i, 20'000)));
+    const uint64_t read = io_counter("read_bytes:");
+    for (uint64_t i = 0; i < 200; ++i) {
+        must(stream.append(pattern(i, 20'000), lazy()));
+        must(stream.append(pattern(i, 1000)));
+    }
+    EXPECT_LT(io_counter("read_bytes:") - read, kMegabyte);
+
+    const auto record = pattern(0, 4096);
+    const uint64_t calls = io_counter("syscw:");
+    for (const size_t count : {30U, 300U})
+        must(stream.append_batch(std::vector<Bytes>(count, record), {.atomic = true}));
+    EXPECT_LT(io_counter("syscw:") - calls, 30U);
+    EXPECT_EQ(read_all(stream).size(), 830U);
+}
+
 // The sync that would have to write the backlog holds up the other stream.
 TEST_P(DiskWrites, OfABacklogDoNotWaitForASync) {
     create(kMegabyte, 48 * kMegabyte);

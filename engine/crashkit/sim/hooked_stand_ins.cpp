@@ -1,10 +1,18 @@
 // The hook build links no code that uses files or libpmemobj. These definitions replace what the
-// engine calls of that code. A simulated pool has neither an archive nor a Grower, so only
+// engine calls of that code. A simulated pool has no disk, archive or Grower, so only
 // Archive::of_pool is ever reached.
 #include <cstdlib>
 
 #include "log/backup/archive.hpp"
 #include "log/space/grower.hpp"
+#include "medium/file_writes.hpp"
+#include "medium/store_frame.hpp"
+
+std::atomic<cinnabar::medium::StoreFrame> cinnabar::medium::store_frame_here = nullptr;
+
+std::span<std::byte> cinnabar::medium::staging_of_this_thread() {
+    std::abort();
+}
 
 namespace cinnabar::log {
 

@@ -24,9 +24,9 @@ PagePreparer::PagePreparer(const pool::Pool& pool)
                                           std::span(space_->mirror, bytes), space_->segment_bytes));
 }
 
-void PagePreparer::prepare(const std::byte* from, size_t length) {
-    if (cache_) cache_->prepare(from, length);
-    if (mirror_cache_) mirror_cache_->prepare(in_mirror(from), length);
+void PagePreparer::prepare(const std::byte* from, size_t length, medium::Writes writes) {
+    if (cache_) cache_->prepare(from, length, writes);
+    if (mirror_cache_) mirror_cache_->prepare(in_mirror(from), length, writes);
 }
 
 Result<void> PagePreparer::prepare_catalogue(Bytes catalogue) {

@@ -23,7 +23,7 @@ class PagePreparer {
     medium::FileWrites* file_writes() { return is_for_disk() ? &writes_ : nullptr; }
 
     // These take addresses in the pool. The first five are for a disk, as in PageCache.
-    void prepare(const std::byte* from, size_t length);
+    void prepare(const std::byte* from, size_t length, medium::Writes writes);
     Result<void> prepare_catalogue(Bytes catalogue);
     void release_catalogue();
     Result<void> prepare_headers(const std::byte* segment) const;

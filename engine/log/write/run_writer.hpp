@@ -10,6 +10,7 @@
 // A large record is a run frame and pieces. The run frame holds the length, so it is stored last.
 #pragma once
 
+#include "log/write/frame_buffer.hpp"
 #include "log/write/tail.hpp"
 
 namespace cinnabar::log {
@@ -98,6 +99,7 @@ class RunWriter {
         if (!done) return abandon(std::move(done.error()));
         tail_.take_over();
         done = write_pieces({&bytes, 1}, bytes.size());
+        buffer_.flush();
         // Only this thread's fence covers its stores.
         if (!stream_.is_page_domain && !M::mutant(Mutant::pieces_not_fenced)) {
             stream_.medium.raw().fence(Site::run_fence);
@@ -236,6 +238,7 @@ class RunWriter {
     // After an error of this or the next methods, the caller must abandon the run.
     Result<Place> place(uint64_t lines) {
         while (lines > room()) {
+            buffer_.flush();
             const uint32_t total = stream_.segments.total();
             auto crossed = cross();
             if (!crossed && (crossed.error().code != Errc::full || !stream_.host.grow(total, 1)))
@@ -262,20 +265,27 @@ class RunWriter {
     }
 
     Result<Place> place_run_frame(uint64_t lines) {
+        buffer_.flush();
         return stream_.medium.use_feature(format::kRunsFeature).and_then([&] {
             return place(lines);
         });
     }
-    void store_run_frame(const Place& head, const NewFrame& frame, Bytes prefix) {
-        frames_.store_run_frame(head, run_.end, frame, prefix, Site::run_store,
-                                StoreKind::non_temporal);
+    // `frame` describes a large record. Its length is 0 for an atomic batch.
+    void store_run_frame(const Place& head, NewFrame frame, Bytes prefix) {
+        buffer_.flush();
+        const format::RunPayload payload{run_.end, frame.payload_bytes};
+        const Bytes parts[] = {std::as_bytes(std::span(&payload, 1)), prefix};
+        frame.type = format::FrameType::run;
+        frame.payload_bytes = sizeof payload + prefix.size();
+        frames_.store(head, frame, parts, Site::run_store, StoreKind::non_temporal);
     }
     Result<Lsn> write_frame(const NewFrame& frame, std::span<const Bytes> parts) {
         // On a disk, the small records of a long batch must not take a system call each.
         const StoreKind kind = stream_.is_page_domain ? StoreKind::cached : StoreKind::non_temporal;
         return place(lines_for(frame.payload_bytes)).map([&](const Place& taken) {
-            frames_.store(taken, frame, parts, Site::run_store, kind);
-            frames_.pages().write_behind({frames_.durable(), taken.end()}, &run_.segments);
+            buffer_.store(taken, frame, parts, kind);
+            frames_.pages().write_behind({frames_.durable(), buffer_.stored_below(taken.end())},
+                                         &run_.segments);
             return Lsn{taken.lsn};
         });
     }
@@ -322,6 +332,7 @@ class RunWriter {
             if (!batch.lsns.empty()) batch.lsns[i] = *lsn;
             count_record(frame.payload_bytes);
         }
+        buffer_.flush();
         frame.payload_bytes = 0;
         if (batch.has_run_frame) store_run_frame(*head, frame, {});
         return lsn;
@@ -381,6 +392,7 @@ class RunWriter {
 
     // The caller holds the lock.
     void end(uint64_t tail) {
+        CNB_CHECK(buffer_.stored_below(run_.end) == run_.end, {"end", run_.end});
         if (run_.promised != 0) stream_.segments.promise(Reach::kept_back, run_.promised, 0);
         run_ = {};
         tail_.reopen(tail);
@@ -389,7 +401,9 @@ class RunWriter {
     StreamContext<W>& stream_;
     FrameWriter<W>& frames_;
     Tail<W>& tail_;
-    Run run_;  // It belongs to the thread that has claimed the tail.
+    // These belong to the thread that has claimed the tail. The buffer is empty between its calls.
+    Run run_;
+    FrameBuffer<W> buffer_{stream_, frames_, Site::run_store, true};
 };
 
 }  // namespace cinnabar::log

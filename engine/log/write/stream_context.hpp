@@ -7,6 +7,7 @@
 #include "log/read/resolve_stream.hpp"
 #include "log/space/segment_pool.hpp"
 #include "log/write/writable_stream.hpp"
+#include "medium/page_cache.hpp"
 
 namespace cinnabar::log {
 
@@ -14,7 +15,7 @@ struct WriteOptions {
     bool forced_cached = false;
     bool has_outside_readers = false;  // Other processes may be reading the pool.
     // Prepares a range of a pool on a disk for small forces (medium/page_cache.hpp). May be empty.
-    std::function<void(const std::byte*, size_t)> prepare_pages;
+    std::function<void(const std::byte*, size_t, medium::Writes)> prepare_pages;
     // As PageCache::write_back. May be empty.
     std::function<void(const std::byte*, size_t)> write_back;
     // It is set once a write to a file has failed (medium/file_writes.hpp). May be null.
@@ -48,6 +49,7 @@ class StreamContext {
     const bool has_many_writers;
     const bool has_reserve;  // The pool reserves segments for the stream's restart.
     const bool is_page_domain = medium.domain() == Domain::page;
+    const bool is_on_disk = options.has_failed_write != nullptr;
     const uint64_t span = medium.space().span();
     const uint64_t record_bytes_max = format::payload_bytes_max(medium.space().segment_bytes);
     const uint64_t frame_bytes_max = format::frame_bytes_max(medium.space().segment_bytes);

@@ -10,20 +10,32 @@
 
 #include <deque>
 
+#include "base/system_page.hpp"
 #include "log/write/segment_ring.hpp"
-#include "medium/page_cache.hpp"
 
 namespace cinnabar::log {
 
 template <World W>
 class StreamPages {
   public:
-    static constexpr uint64_t kBacklogBytesMax = uint64_t{1} << 20;
-
     StreamPages(const StreamContext<W>& stream, const SegmentRing<W>& ring)
         : stream_(stream), ring_(ring) {}
 
     void note_large_write(uint64_t lsn) { last_large_write_.store(lsn, std::memory_order_relaxed); }
+    // The only writer has written these frames, and zeros up to the end of their last page.
+    void note_whole_pages(uint64_t lsn, uint64_t bytes) {
+        if (bytes >= medium::kLargeWriteBytes) note_large_write(lsn);
+        if (bytes >= format::kPageBytes && !stream_.has_many_writers)
+            whole_pages_to_.store(lsn + bytes + kWholePagesBytes, std::memory_order_relaxed);
+    }
+    // Returns whether frames are to go through a FrameBuffer. Small ones need that only if they
+    // enter a page that may not have been read.
+    bool wants_whole_pages(uint64_t lsn, Bytes frames) const {
+        if (frames.size() >= format::kPageBytes) return true;
+        const uintptr_t before = reinterpret_cast<uintptr_t>(frames.data()) - 1;
+        return lsn < whole_pages_to_.load(std::memory_order_relaxed) &&
+               whole_pages_of(before) != whole_pages_of(before + frames.size());
+    }
 
     // Prepares for a force like the one that has just made this range durable. A stream of large
     // forces or large frames gains nothing from single pages.
@@ -36,13 +48,17 @@ class StreamPages {
                 std::max<uint64_t>(forced.begin, 1))
             return;
         const uint64_t ahead = bytes + (uint64_t{32} << 10);
-        uint64_t prepared = prepared_to_.load(std::memory_order_relaxed);
+        const bool needs_read =
+            lsn + kWholePagesBytes / 2 > whole_pages_to_.load(std::memory_order_relaxed);
+        std::atomic<uint64_t>& prepared_to = needs_read ? read_to_ : cleared_to_;
+        uint64_t prepared = prepared_to.load(std::memory_order_relaxed);
         const uint64_t base_lsn = lsn / stream_.span * stream_.span;
         const uint64_t end = std::min(lsn + 2 * ahead, base_lsn + stream_.span);
         if (std::min(lsn + ahead, end) <= prepared) return;
         const std::byte* base = ring_.base_if_live(base_lsn);
-        if (base == nullptr || !prepared_to_.compare_exchange_strong(prepared, end)) return;
-        prepare(base + format::kFramesOffset + (lsn - base_lsn), end - lsn);
+        if (base == nullptr || !prepared_to.compare_exchange_strong(prepared, end)) return;
+        prepare(base + format::kFramesOffset + (lsn - base_lsn), end - lsn,
+                needs_read ? medium::Writes::partial_pages : medium::Writes::whole_pages);
     }
 
     // The range has been stored, and is not durable. A run passes its segments, because the ring
@@ -71,13 +87,19 @@ class StreamPages {
     // A run was abandoned, so its LSNs will be used again.
     void rewind() {
         written_to_.store(0, std::memory_order_relaxed);
+        whole_pages_to_.store(0, std::memory_order_relaxed);
         note_large_write(0);
     }
 
   private:
+    static constexpr uint64_t kBacklogBytesMax = uint64_t{1} << 20;
+    // Whole pages are written for so long after a frame that fills one.
+    static constexpr uint64_t kWholePagesBytes = uint64_t{32} << 10;
+
     const StreamContext<W>& stream_;
     const SegmentRing<W>& ring_;
-    std::atomic<uint64_t> prepared_to_{0};
+    std::atomic<uint64_t> read_to_{0}, cleared_to_{0};  // For the two ways to prepare.
+    std::atomic<uint64_t> whole_pages_to_{0};
     std::atomic<uint64_t> last_large_write_{0};  // Its LSN, which is never 0.
     std::atomic<uint64_t> written_to_{0};
 };
