@@ -1,6 +1,7 @@
 #include "raft/index.hpp"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/check.hpp"
 
@@ -31,13 +32,15 @@ bool Index::apply(std::string_view record, Lsn lsn) {
 bool Index::apply(const Item& item, const Place& place) {
     if (item.kind == Item::Kind::member) {
         if (member_ != item.data) member_ = item.data;  // Other threads read it without a lock.
-        member_place_ = place;
+        move_between_segments(std::exchange(member_place_, place), place);
         return true;
     }
     Group& group = groups_[item.group];
     if (item.kind == Item::Kind::removal) {
-        slots_ -= group.slots.size();
-        live_bytes_ -= group.live_bytes;
+        discard_outside(group, UINT64_MAX, UINT64_MAX);
+        for (auto& [key, value] : group.values) replace(group, value, {});
+        replace(group, group.bounds, {});
+        CNB_CHECK(group.live_bytes == 0, {"live bytes", group.live_bytes});
         groups_.erase(item.group);
     } else if (item.kind == Item::Kind::value) {
         replace(group, group.values[std::string(item.key)], place);
@@ -86,7 +89,22 @@ void Index::replace(Group& group, Place& old, const Place& place) {
               {"live bytes", group.live_bytes});
     group.live_bytes = group.live_bytes - old.charge() + place.charge();
     live_bytes_ = live_bytes_ - old.charge() + place.charge();
-    old = place;
+    move_between_segments(std::exchange(old, place), place);
+}
+
+// Most items are added to the last segment.
+void Index::move_between_segments(const Place& from, const Place& to) {
+    const auto segment_of = [this](const Place& place) {
+        return Lsn{place.lsn.value / span_ * span_};
+    };
+    if (!to.is_hole())
+        by_segment_.try_emplace(by_segment_.end(), segment_of(to))->second += to.charge();
+    if (from.is_hole()) return;
+    const auto segment = by_segment_.find(segment_of(from));
+    CNB_CHECK(segment != by_segment_.end() && segment->second >= from.charge(),
+              {"lsn", from.lsn.value});
+    segment->second -= from.charge();
+    if (segment->second == 0) by_segment_.erase(segment);
 }
 
 // --- Looking up ---------------------------------------------------------------------------------

@@ -53,7 +53,9 @@ class Index {
     // No pool holds more entries.
     static constexpr uint64_t kSlotsMax = uint64_t{1} << 31;
 
-    explicit Index(uint64_t slots_max = kSlotsMax) : slots_max_(slots_max) {}
+    // A segment of the log has `span` LSNs.
+    explicit Index(uint64_t span, uint64_t slots_max = kSlotsMax)
+        : span_(span), slots_max_(slots_max) {}
 
     // Returns false if an item is malformed or impossible. Those before it have been applied.
     bool apply(std::string_view record, Lsn lsn);
@@ -64,6 +66,9 @@ class Index {
     std::vector<RaftGroup> summaries() const;
     const std::string& member() const { return member_; }
     uint64_t live_bytes() const { return live_bytes_; }
+    uint64_t span() const { return span_; }
+    // The segments in which the records of live items begin, by their first LSN.
+    const std::map<Lsn, uint64_t>& live_bytes_by_segment() const { return by_segment_; }
     // It is the longest of those that were applied, live or not.
     uint64_t record_bytes_max() const { return record_bytes_max_; }
 
@@ -80,8 +85,11 @@ class Index {
     void discard_outside(Group& group, uint64_t first, uint64_t last);
     bool extend(Group& group, uint64_t first, uint64_t last);
     void replace(Group& group, Place& old, const Place& place);
+    void move_between_segments(const Place& from, const Place& to);
 
+    const uint64_t span_;
     const uint64_t slots_max_;
+    std::map<Lsn, uint64_t> by_segment_;
     std::unordered_map<uint64_t, Group> groups_;
     const Group absent_;
     std::string member_;

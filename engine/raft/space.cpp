@@ -53,6 +53,29 @@ Result<SegmentsWanted> admit(Log& log, const Index& index, const Batch& batch,
     return SegmentsWanted{4 * bytes / 3 / segment + 1, reserve, log.segments_total() / 4U};
 }
 
+// A release takes a sync, so it waits for several segments. A segment that is still well filled is
+// relocated only if it holds back much more than the live bytes.
+std::optional<Lsn> worth_releasing(const Log& log, const Stream& stream, const Index& index) {
+    constexpr uint64_t kSegmentsMin = 4, kSparseShare = 8, kAmplificationMax = 4,
+                       kReadSegmentsMax = 64;
+    const uint64_t span = index.span(), begin = stream.low_water().value;
+    const uint64_t newest = (stream.appended().value - 1) / span * span;
+    if (newest < begin + kSegmentsMin * span) return {};
+    const bool is_bloated =
+        newest - begin >= kAmplificationMax * index.live_bytes() + kSegmentsMin * span;
+    const auto& live = index.live_bytes_by_segment();
+    auto kept = live.begin();
+    for (uint64_t read = 0, bytes = 0; kept != live.end() && read < kReadSegmentsMax;
+         ++kept, ++read) {
+        bytes += kept->second;
+        if (is_bloated ? read != 0 && bytes > span / 2 : bytes > span / kSparseShare) break;
+    }
+    const uint64_t end = kept == live.end() ? newest : std::min(kept->first.value, newest);
+    if (!is_bloated && end < begin + kSegmentsMin * span) return {};
+    // The archive copies what is released.
+    return log.archive().empty() ? Lsn{end} : stream.oldest_end();
+}
+
 tl::unexpected<Error> full(const Log& log, const Index& index) {
     std::vector<RaftGroup> groups = index.summaries();
     std::ranges::stable_sort(groups, std::greater(), &RaftGroup::live_bytes);

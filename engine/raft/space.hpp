@@ -7,6 +7,9 @@
 // A record has at most a quarter of a segment or is split, so segments are at least three quarters
 // full. Entries are admitted up to half of the pool. Relocating everything therefore always makes
 // room for the batch, and for the changes that add no live bytes.
+//
+// An open and a copy read all that is not released. So compacted segments are released soon, even
+// if the pool has room.
 #pragma once
 
 #include "raft/batch.hpp"
@@ -25,6 +28,10 @@ Result<bool> grow_until(Log& log, uint64_t bytes, const std::function<bool()>& i
 // Grows the pool if the batch needs that. Errors: full; those of Log::grow.
 Result<SegmentsWanted> admit(Log& log, const Index& index, const Batch& batch,
                              std::span<const Bytes> records);
+
+// Returns the LSN up to which the log is worth releasing although it has room. The live items
+// before it are in one segment, or would fit into one.
+std::optional<Lsn> worth_releasing(const Log& log, const Stream& stream, const Index& index);
 
 tl::unexpected<Error> full(const Log& log, const Index& index);
 

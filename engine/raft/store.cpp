@@ -90,7 +90,8 @@ Store::Store(Log log, Stream stream, ServiceId service, bool is_read_only)
       stream_(std::move(stream)),
       writer_(LogCore::writer_of(log_, stream_.name())),
       service_(service),
-      is_read_only_(is_read_only) {}
+      is_read_only_(is_read_only),
+      index_(format::frame_space(log_.segment_bytes())) {}
 
 // A crash may have interrupted the first open between any two of its steps.
 Result<std::unique_ptr<Store>> Store::open(Log log, const RaftOptions& options) {
@@ -208,7 +209,8 @@ Result<void> Store::append(const Batch& batch) {
     if (records.empty()) return {};
     return admit(log_, index_, batch, records)
         .and_then([this](const SegmentsWanted& wanted) { return make_room(wanted); })
-        .and_then([&] { return append(records); });
+        .and_then([&] { return append(records); })
+        .and_then([this] { return release_compacted(); });
 }
 
 Result<void> Store::append(std::span<const Bytes> records) {
@@ -248,6 +250,23 @@ Result<void> Store::make_room(const SegmentsWanted& wanted) {
     }
 }
 
+// The batch is in the log, so only a failure of the pool is reported. make_room() will meet the
+// other errors again.
+Result<void> Store::release_compacted() {
+    constexpr int kReleasesMax = 3;
+    const OnMemoryShortage awaits_memory(OnMemoryShortage::wait);
+    for (int count = 0; count < kReleasesMax && stream_.appended() >= next_release_; ++count) {
+        const std::optional<Lsn> end = worth_releasing(log_, stream_, index_);
+        if (!end) break;
+        Result<void> done =
+            vacate_below(*end).and_then([&] { return log_.release(service_, *end); });
+        if (done) continue;
+        if (!writer_->writable()) return done;
+        next_release_ = {stream_.appended().value + log_.segment_bytes()};
+    }
+    return {};
+}
+
 // The member needs nothing of its archive, so it uses its free space, and grows the pool.
 Result<void> Store::go_on_without_archive(Error cause, const SegmentsWanted& wanted) {
     next_release_ = {stream_.appended().value + log_.segment_bytes()};
@@ -266,6 +285,9 @@ Result<void> Store::vacate_below(Lsn end) {
     if (last_record_ && !mutant(Mutant::release_before_force) &&
         (last_record_ != before_copies || !mutant(Mutant::only_copies_forced)))
         if (auto forced = stream_.force(*last_record_); !forced) return forced;
+    // The pages of a small pool stay mapped, which saves reading them again in the next lap.
+    constexpr uint64_t kMappedBytesMax = uint64_t{64} << 20;
+    if (log_.pool_bytes() > kMappedBytesMax) writer_->unmap_below(end);
     // Readers take `reading_` under the first mutex, so later ones cannot starve this wait.
     const std::lock_guard lock(index_mutex_);
     const std::lock_guard earlier_readers_have_ended(reading_);
@@ -273,10 +295,22 @@ Result<void> Store::vacate_below(Lsn end) {
 }
 
 Result<void> Store::relocate_below(Lsn end) {
-    Result<Reader> reader = stream_.read({}, Frontier::published);
+    const auto& live = index_.live_bytes_by_segment();
+    for (auto next = live.begin(); next != live.end() && next->first < end;) {
+        const Lsn segment = next->first;
+        if (auto relocated = relocate_segment(segment); !relocated) return relocated;
+        next = live.upper_bound(segment);
+    }
+    return {};
+}
+
+Result<void> Store::relocate_segment(Lsn segment) {
+    const Lsn end{segment.value + index_.span()};
+    Result<Reader> reader =
+        stream_.read(std::max(segment, stream_.low_water()), Frontier::published);
     std::string copy;
     if (!reader) return relocate_by_index(end);
-    while (reader->position() < end) {
+    while (reader->position() < end && index_.live_bytes_by_segment().contains(segment)) {
         const auto next = reader->next();
         if (!next) return relocate_by_index(end);
         if (!*next || (*next)->lsn >= end) break;

@@ -59,8 +59,10 @@ class Store {
     Result<void> append(const Batch& batch);
     Result<void> append(std::span<const Bytes> records);
     Result<void> make_room(const SegmentsWanted& wanted);
+    Result<void> release_compacted();
     Result<void> vacate_below(Lsn end);
     Result<void> relocate_below(Lsn end);
+    Result<void> relocate_segment(Lsn segment);
     Result<void> relocate_by_index(Lsn end);
     Result<void> go_on_without_archive(Error cause, const SegmentsWanted& wanted);
 
@@ -74,7 +76,7 @@ class Store {
 
     std::mutex writing_;
     std::optional<Lsn> last_record_;
-    Lsn next_release_;  // After the archive has failed, no release is tried before this LSN.
+    Lsn next_release_;  // After a release has failed, no release is tried before this LSN.
     mutable std::mutex index_mutex_;
     mutable std::shared_mutex reading_;
     Index index_;

@@ -98,7 +98,7 @@ void check_index(const raft::Index& index, const std::vector<std::string>& recor
 
 // The replay goes on after a refused record, as it does to name what a corruption has lost.
 void replay_raft_records(FuzzedDataProvider& input) {
-    raft::Index index(kSlotsMax);
+    raft::Index index(1024, kSlotsMax);
     std::vector<std::string> records;
     bool are_all_applied = true;
     while (input.remaining_bytes() > 0) {

@@ -23,6 +23,23 @@ TEST_F(RaftSpace, AnIdleGroupHoldsNoSegmentBack) {
     EXPECT_EQ(raft().member(), "first");
 }
 
+TEST_F(RaftSpace, ACompactionReleasesItsSegmentsAtOnce) {
+    options_.member = "first";
+    options_.create.pool_bytes = 16 * kMegabyte;
+    const auto used = [&] { return raft().log().segments_total() - raft().log().segments_free(); };
+    must(write({Change::put(1, "vote", "second")}));
+    for (uint64_t i = 0; i < 400; ++i) {
+        must(append(1, std::string(4000, 'b')));
+        if (i % 20 == 0) must(append(2 + i, "idle"));
+    }
+    ASSERT_GT(used(), 24U);
+    EXPECT_LT(raft().counters().payload_bytes, 405U * 4000);  // Nothing was relocated.
+    must(write({Change::compact_to(1, 390)}));
+    EXPECT_LE(used(), 3U);
+    expect_model_also_after_reopening();
+    EXPECT_EQ(raft().member(), "first");
+}
+
 // The copies of the early entries follow the entries that have replaced their successors.
 TEST_F(RaftSpace, ARelocatedEntryDoesNotReplaceALaterSuffix) {
     for (int i = 0; i < 10; ++i) must(append(1, "old"));

@@ -14,6 +14,10 @@ std::span<std::byte> cinnabar::medium::staging_of_this_thread() {
     std::abort();
 }
 
+void cinnabar::os::unmap_pages(const std::byte* /*begin*/, uint64_t /*length*/) {
+    std::abort();
+}
+
 namespace cinnabar::log {
 
 Result<std::optional<Archive>> Archive::of_pool(const pool::Space&) {

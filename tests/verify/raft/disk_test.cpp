@@ -158,8 +158,8 @@ TEST_F(RaftOnFiles, ARestartAfterAKillOrAFailedSyncLosesNothing) {
     EXPECT_GE(report.failing_runs, 12U);
 }
 
-// Group 0 is idle. Group 1 fills the pool with compacted entries before the search begins, and then
-// keeps its entries until the pool grows.
+// Group 0 is idle. Group 1 compacts its entries until the first release, and then keeps them until
+// the pool grows.
 TEST_F(RaftOnFiles, RelocationAndGrowthLoseNothing) {
     create_.max_pool_bytes = kFileBytes + kFileBytes / 4;
     const auto with_entry = [](const Model& model, uint64_t group, uint64_t bytes, bool is_kept) {
@@ -174,7 +174,7 @@ TEST_F(RaftOnFiles, RelocationAndGrowthLoseNothing) {
     {
         RaftLog store = must(RaftLog::open(pool_, {.create = create_}));
         const Log& log = store.log();
-        while (log.segments_free() > log.segments_total() / 4 + 1) {
+        while (log.segments_total() - log.segments_free() < 4) {
             const bool is_first = before_.groups.empty();
             const ModelBatch batch = with_entry(before_, is_first ? 0 : 1, 30'000, is_first);
             must(store.write(batch.changes()));
@@ -184,7 +184,7 @@ TEST_F(RaftOnFiles, RelocationAndGrowthLoseNothing) {
     }
     search([&](RecordedStore& store) {
         while (store.log().services().at(0).low_water == Lsn{})
-            store.write(with_entry(store.model(), 1, 30'000, true));
+            store.write(with_entry(store.model(), 1, 30'000, false));
         require(store.log().pool_bytes() == kFileBytes, "the pool has grown before the release");
         while (store.log().pool_bytes() == kFileBytes)
             store.write(with_entry(store.model(), 1, 500'000, true));

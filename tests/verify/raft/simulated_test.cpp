@@ -59,6 +59,22 @@ void compact_ever_later(Search& search, uint64_t segment_bytes) {
         search.check(point);
 }
 
+// The entries are too large to be relocated, so a release follows the compaction of the last one in
+// its segments, without a copy.
+void compact_whole_segments(Search& search, uint64_t segment_bytes) {
+    const std::string filler(segment_bytes / 5, 'f');
+    uint64_t batches = 0, index = 0;
+    const auto script = [&](const Model& model) {
+        ModelBatch batch(model);
+        constexpr uint64_t kKept = 18;  // Then not every release meets the member's name.
+        batch.add(++batches % 2 == 0 && index > kKept ? RaftChange::compact_to(2, index - kKept)
+                                                      : RaftChange::append(2, ++index, 1, filler));
+        return batch;
+    };
+    for (const CrashPoint& point : search.run({.batches = 120, .script = script}))
+        search.check(point);
+}
+
 struct Medium {
     const char* name;
     Domain domain;
@@ -105,6 +121,13 @@ TEST_P(RaftCrash, ASegmentIsReleasedOnlyAfterItsCompactionIsDurable) {
     compact_ever_later(search, options_.segment_bytes);
     std::cout << search.coverage().text() << '\n';
     EXPECT_GT(search.coverage().relocated_entries, 0U);
+}
+
+TEST_P(RaftCrash, AReleaseWithoutCopiesAlsoWaitsForItsCompaction) {
+    Search search(options_);
+    search.restart_after_kill(search.run({}).back());
+    compact_whole_segments(search, options_.segment_bytes);
+    EXPECT_GT(search.coverage().images_without_batch, 0U);
 }
 
 // The changes of the tables have no crash point here, so the test leaves each state between them.
@@ -175,7 +198,7 @@ class RaftMutant : public testing::TestWithParam<MutantCase> {
         raft::switched_on = mutant;
         try {
             if (mutant == Mutant::only_copies_forced)
-                compact_ever_later(search, segment_bytes);
+                compact_whole_segments(search, segment_bytes);
             else
                 crash_repeatedly(search, 20);
         } catch (const std::exception& error) {
