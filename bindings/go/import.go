@@ -25,7 +25,7 @@ const (
 )
 
 func checkKey(key string) error {
-	if key == importKey || key == sourceKey {
+	if key == importKey || key == sourceKey || key == commitIndexKey {
 		return errorOf(ErrInvalid, "the key %q is reserved", key)
 	}
 	return nil

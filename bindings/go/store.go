@@ -17,12 +17,13 @@ import (
 // log when it installs a snapshot, including later entries that the member has acknowledged.
 // StoreLogs handles the gap after a snapshot instead, in the same way for every version.
 type Store struct {
-	pool        *Pool
-	group       uint64
-	ownsPool    bool
-	isClosed    atomic.Bool
-	isImporting atomic.Bool
-	recent      recentEntries
+	pool         *Pool
+	group        uint64
+	ownsPool     bool
+	isClosed     atomic.Bool
+	isImporting  atomic.Bool
+	recent       recentEntries
+	stagedCommit atomic.Uint64
 
 	// A write reads the bounds of the log and then changes them, so writes exclude each other.
 	// Reads do not wait for them.
@@ -161,6 +162,7 @@ func (s *Store) StoreLog(log *raft.Log) error {
 func (s *Store) StoreLogs(logs []*raft.Log) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
+	commit := s.stagedCommit.Swap(0)
 	state, err := s.state()
 	if err != nil || len(logs) == 0 {
 		return err
@@ -175,11 +177,11 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	if first < state.first || first > state.last+1 {
 		s.batch.restartAt(first)
 	}
-	err = s.writeWith(logs)
+	err = s.writeWith(logs, commit)
 	if errors.Is(err, ErrFull) && first > state.last+1 && state.hasEntries() {
 		// A large batch may not fit beside the entries that it discards.
 		if err = s.write(s.batch.restartAt(first)); err == nil {
-			err = s.writeWith(logs)
+			err = s.writeWith(logs, commit)
 		}
 	}
 	if err == nil {
@@ -191,11 +193,12 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	return err
 }
 
-// writeWith adds the entries to the batch, and writes it.
-func (s *Store) writeWith(logs []*raft.Log) error {
+// writeWith adds the entries and the commit index to the batch, and writes it.
+func (s *Store) writeWith(logs []*raft.Log, commit uint64) error {
 	for _, log := range logs {
 		s.batch.append(log)
 	}
+	s.batch.putCommitIndex(commit, logs[len(logs)-1].Index)
 	return s.write(&s.batch)
 }
 
