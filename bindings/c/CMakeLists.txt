@@ -32,6 +32,10 @@ if(CINNABAR_INSTALL)
     install(EXPORT cinnabar-c NAMESPACE cinnabar:: FILE cinnabar-c-targets.cmake
             DESTINATION ${CMAKE_INSTALL_LIBDIR}/cmake/cinnabar)
     cinnabar_pc(cinnabar-c DESCRIPTION "${PROJECT_DESCRIPTION}, for C" LIBS -lcinnabar)
+    # The Go module is only source on top of this library. Debian's Go libraries are there too.
+    install(DIRECTORY ../go/ DESTINATION ${CMAKE_INSTALL_DATADIR}/gocode/src/cinnabar/raftstore
+            FILES_MATCHING PATTERN *.go PATTERN go.mod PATTERN *_test.go EXCLUDE
+            PATTERN testdata EXCLUDE)
 endif()
 
 # libcinnabar_rpc.so.0 is all of that, with calls between nodes and PostgreSQL.
