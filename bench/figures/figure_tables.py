@@ -348,6 +348,10 @@ def raft_engines(runs: Runs) -> Table:
         row = row_in(runs.hashicorp, medium=medium, in_flight=in_flight, figure=figure)
         return times(row["ratio"]["median"])
 
+    def alone(case: str, entries: int, figure: str) -> list[str]:
+        row = row_in(runs.hashicorp, entries=entries, figure=figure)
+        return ["the Go store alone, " + case, "a plain file", times(row["ratio"]["median"])]
+
     def libraft(medium: str, key: str) -> str:
         return times(row_in(runs.libraft["results"], medium=medium)[key]["median"])
 
@@ -357,6 +361,9 @@ def raft_engines(runs: Runs) -> Table:
             [f"{go}, disk: rate", "BoltDB", hashicorp("disk", 1, "entries_per_s")],
             ["the same with 64 in flight", "BoltDB", hashicorp("disk", 64, "entries_per_s")],
             [f"{go}, emulated: p50", "`InmemStore`", hashicorp("emulated", 1, "p50_us")],
+            alone("64 entries of 4 KiB: time", 64, "seconds"),
+            alone("64 entries of 4 KiB: processor time", 64, "processor_s"),
+            alone("one entry of 256 B: time", 1, "seconds"),
             [f"{c}, disk: processor time", "its own store", libraft("disk", "cpu_ratio")],
             ["the same with the kernel's threads", "its own store",
              libraft("disk", "machine_cpu_ratio")],

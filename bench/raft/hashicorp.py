@@ -5,6 +5,8 @@ Usage: hashicorp.py BUILD FOLDER [ROUNDS] [--json]
 FOLDER is on the disk to measure. The emulated persistent memory is in /dev/shm. Each store has a
 cluster of three processes on loopback, and the clusters take turns with entries of 256 bytes. The
 processor time is that of all three. Snapshots and compactions run between the measurements.
+
+The store is also measured alone, with compaction, against a pwrite and an fdatasync of each batch.
 """
 import contextlib
 import json
@@ -26,11 +28,13 @@ Sample = dict[str, float]
 
 
 class Member:
-    def __init__(self, program: Path, store: str, parent: str, stack: contextlib.ExitStack) -> None:
+    def __init__(self, program: Path, store: str, parent: str, stack: contextlib.ExitStack,
+                 *more: str) -> None:
         folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="cinnabar-raft.",
                                                                  dir=parent))
         self._process = stack.enter_context(subprocess.Popen(
-            [program, store, folder], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
+            [program, store, folder, *more], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+            text=True))
         stack.callback(self._process.kill)
         self.address = self.receive()
 
@@ -71,6 +75,18 @@ def compare(program: Path, stores: tuple[str, str], parent: str, loads: tuple[in
     return samples
 
 
+def compare_alone(program: Path, parent: str, rounds: int, table: harness.Table) -> None:
+    for entries, size in (64, 4096), (1, 256):
+        with contextlib.ExitStack() as stack:
+            samples = harness.interleave(
+                {store: partial(Member(program, store, parent, stack, "alone").ask, entries, size,
+                                256) for store in ("cinnabar", "file")}, 3 * rounds)
+        for figure in "seconds", "processor_s":
+            ours, theirs = ([one[figure] for one in series] for series in samples.values())
+            table.add(against="pwrite and fdatasync", entries=entries, entry_bytes=size,
+                      figure=figure, ratio=harness.ratio(ours, theirs))
+
+
 def main() -> None:
     if len(sys.argv) not in (3, 4):
         sys.exit(__doc__)
@@ -90,6 +106,7 @@ def main() -> None:
                           figure=figure, value=harness.quartiles(ours)["median"],
                           baseline=harness.quartiles(theirs)["median"],
                           ratio=harness.ratio(ours, theirs))
+    compare_alone(program, sys.argv[2], rounds, table)
 
 
 if __name__ == "__main__":

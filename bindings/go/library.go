@@ -101,6 +101,7 @@ import "C"
 import (
 	"io/fs"
 	"math"
+	"sync"
 	"unsafe"
 
 	"github.com/hashicorp/raft"
@@ -235,10 +236,28 @@ type batch struct {
 	bytes   []byte
 }
 
+// largeBuffers has the buffers that are too large for each of many groups to keep one.
+var largeBuffers sync.Pool
+
+const keptBytesMax = 64 << 10
+
+// reserve prepares an empty buffer for so many bytes.
+func (b *batch) reserve(bytes int) {
+	if bytes <= keptBytesMax || len(b.bytes) != 0 {
+		return
+	}
+	if buffer, found := largeBuffers.Get().(*[]byte); found && cap(*buffer) >= bytes {
+		b.bytes = *buffer
+	} else {
+		b.bytes = make([]byte, 0, bytes+bytes/8)
+	}
+}
+
 // clear empties the batch. It keeps its buffer for the next use, unless that is large.
 func (b *batch) clear() *batch {
-	const keptBytesMax = 256 << 10
 	if cap(b.bytes) > keptBytesMax {
+		buffer := b.bytes[:0]
+		largeBuffers.Put(&buffer)
 		*b = batch{}
 	}
 	b.changes, b.bytes = b.changes[:0], b.bytes[:0]

@@ -195,6 +195,11 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 
 // writeWith adds the entries and the commit index to the batch, and writes it.
 func (s *Store) writeWith(logs []*raft.Log, commit uint64) error {
+	bytes := 0
+	for _, log := range logs {
+		bytes += 1 + timeBytes + lengthBytes + len(log.Extensions) + len(log.Data)
+	}
+	s.batch.reserve(bytes)
 	for _, log := range logs {
 		s.batch.append(log)
 	}

@@ -8,6 +8,8 @@
 //	run IN_FLIGHT SECONDS    applies entries; returns their number, the time and the median latency
 //	processor                returns the processor time of this process, in seconds
 //	compact                  takes a snapshot, and compacts the log
+//
+// With the further argument "alone" it only stores batches (batches.go).
 package main
 
 import (
@@ -114,6 +116,10 @@ func processorSeconds() float64 {
 }
 
 func main() {
+	if len(os.Args) == 4 && os.Args[3] == "alone" {
+		storeBatches(os.Args[1], os.Args[2])
+		return
+	}
 	if len(os.Args) != 3 {
 		log.Fatal("this program is started by bench/raft/hashicorp.py")
 	}
