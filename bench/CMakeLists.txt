@@ -8,7 +8,7 @@ endif()
 add_library(cinnabar_bench_harness STATIC
     harness/child.cpp harness/clock.cpp harness/environment.cpp harness/page.cpp harness/place.cpp
     harness/progress.cpp harness/results_file.cpp harness/run.cpp harness/statistics.cpp
-    harness/stop.cpp harness/table.cpp harness/throughput.cpp)
+    harness/stop.cpp harness/storage.cpp harness/table.cpp harness/throughput.cpp)
 target_include_directories(cinnabar_bench_harness PUBLIC
     ${CMAKE_CURRENT_SOURCE_DIR} ${cinnabar_SOURCE_DIR}/engine ${CMAKE_CURRENT_BINARY_DIR}/generated)
 target_compile_definitions(cinnabar_bench_harness PRIVATE
@@ -26,7 +26,7 @@ add_library(cinnabar_bench_force STATIC
     $<$<BOOL:${PMEMLOG_FOUND}>:rivals/pmemlog.cpp>
     $<$<BOOL:${URING_FOUND}>:rivals/uring.cpp>
     rivals/cinnabar.cpp recovery/run.cpp recovery/scan.cpp commit/run.cpp
-    device/run.cpp device/storage.cpp)
+    device/run.cpp)
 target_compile_definitions(cinnabar_bench_force PRIVATE
     CINNABAR_BENCH_PMEMLOG=$<BOOL:${PMEMLOG_FOUND}> CINNABAR_BENCH_URING=$<BOOL:${URING_FOUND}>)
 target_link_libraries(cinnabar_bench_force

@@ -5,9 +5,9 @@
 
 #include "cinnabar/log.hpp"
 #include "device/device_bench.hpp"
-#include "device/storage.hpp"
 #include "harness/histogram.hpp"
 #include "harness/page.hpp"
+#include "harness/storage.hpp"
 #include "harness/throughput.hpp"
 #include "os/file.hpp"
 
@@ -240,12 +240,7 @@ std::vector<std::string> verdict_on(const Json& rows, const Storage& storage) {
         sentences.push_back("With only " + counted(forces, "force") + ", " +
                             (forces < 100 ? "p99" : "p99.9") +
                             " is just the slowest one. Use --seconds for a longer run.");
-    if (storage.is_hidden)
-        sentences.emplace_back(
-            "Durability was NOT CHECKED: the storage below this file system is not visible from "
-            "here.");
-    for (const std::string& reason : storage.not_durable)
-        sentences.push_back("WARNING: these forces are NOT DURABLE: " + reason + ".");
+    std::ranges::copy(warnings_on(storage), std::back_inserter(sentences));
     return sentences;
 }
 
@@ -268,6 +263,7 @@ Report measure_device(Run& run, const DeviceBenchOptions& options) {
     ReleasingLog log(scratch / "pool", options.record_bytes);
     SyncedFile file(scratch / "file", scratch.place().area_bytes);
     run.environment().note_medium(scratch, log.medium());
+    run.environment().has_own_warnings = true;
     Storage storage = storage_of(scratch.path());
     if (log.medium().may_be_volatile)
         storage.not_durable.emplace_back("the kernel does not report this memory as persistent");

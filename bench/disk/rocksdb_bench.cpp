@@ -13,6 +13,7 @@
 
 #include "disk/contenders.hpp"
 #include "harness/counters.hpp"
+#include "harness/storage.hpp"
 
 namespace cinnabar::disk_bench {
 namespace {
@@ -95,6 +96,8 @@ int run(int argc, char** argv) {
         "file_system",
         place->file_system + (bench::is_memory(place->file_system) ? " (memory, NOT A DISK)" : ""));
     benchmark::AddCustomContext("rocksdb", rocksdb::GetRocksVersionAsString());
+    for (const std::string& warning : bench::warnings_on(bench::storage_of(place->directory)))
+        std::fprintf(stderr, "%s\n", warning.c_str());
     chosen_place = *place;
     benchmark::RunSpecifiedBenchmarks();
     benchmark::Shutdown();

@@ -3,9 +3,13 @@
 #include <sched.h>
 #include <sys/utsname.h>
 
+#include <algorithm>
+#include <array>
+#include <ctime>
 #include <fstream>
 
 #include "base/crc32c.hpp"
+#include "harness/storage.hpp"
 #include "harness/table.hpp"
 
 namespace cinnabar::bench {
@@ -33,6 +37,20 @@ std::string governor() {
     return file >> name ? name : "unknown";
 }
 
+// A run that does not force through the file system of its medium has its own label for that.
+std::vector<std::string> warnings_on_medium(const Environment& e) {
+    if (e.has_direct_stores()) return {};
+    return warnings_on(storage_of(e.medium.directory));
+}
+
+std::string utc_now() {
+    const time_t now = std::time(nullptr);
+    tm parts = {};
+    std::array<char, 32> text = {};
+    return {text.data(),
+            std::strftime(text.data(), text.size(), "%FT%TZ", ::gmtime_r(&now, &parts))};
+}
+
 }  // namespace
 
 unsigned cores_allowed() {
@@ -45,6 +63,7 @@ Environment find_environment(const Clock& clock) {
     Environment e;
     e.cpu = cpu_model();
     e.kernel = kernel_release();
+    e.began = utc_now();
     e.governor = governor();
     e.compiler = "g++ " __VERSION__;
 #ifdef __clang__
@@ -92,6 +111,8 @@ std::vector<std::string> labels_of(const Environment& e) {
         "cinnabar " + e.version + " on " + e.cpu + ", " + counted(e.cores, "core") + ", " +
             e.kernel,
         "medium: " + e.medium.file_system + " at " + e.medium.directory + ", " + kind};
+    if (!is_memory(e.medium.file_system) && !e.has_own_warnings)
+        std::ranges::copy(warnings_on_medium(e), std::back_inserter(labels));
     if (!e.medium.remark.empty()) labels.push_back("medium: " + e.medium.remark);
     if (e.modelled.any())
         labels.push_back(formatted("MODELLED latency: %u ns per fence and %u ns per line are added",
@@ -100,6 +121,8 @@ std::vector<std::string> labels_of(const Environment& e) {
         labels.push_back(
             "disk: " + e.disk->file_system + " at " + e.disk->directory +
             (is_memory(e.disk->file_system) ? ", which is memory and NOT A DISK" : ""));
+    if (e.disk && (e.has_direct_stores() || e.disk->directory != e.medium.directory))
+        std::ranges::copy(warnings_on(storage_of(e.disk->directory)), std::back_inserter(labels));
     labels.push_back("checksum path: " + e.checksum_path + "; build: " + e.build_type + ", " +
                      e.compiler);
     return labels;
@@ -122,7 +145,11 @@ Json to_json(const Environment& e) {
     medium["may_be_volatile"] = e.floor.may_be_volatile;
     medium["emulated"] = e.emulate != Emulate::no;
     medium["modelled"] = {{"fence_ns", e.modelled.fence_ns}, {"line_ns", e.modelled.line_ns}};
+    medium["warnings"] = warnings_on_medium(e);
+    Json disk = e.disk ? place(*e.disk) : Json();
+    if (e.disk) disk["warnings"] = warnings_on(storage_of(e.disk->directory));
     return {{"version", e.version},
+            {"began", e.began},
             {"cpu", e.cpu},
             {"cores", e.cores},
             {"pinned", e.pinned},
@@ -135,7 +162,7 @@ Json to_json(const Environment& e) {
             {"timer_ns", e.timer_ns},
             {"timer_step_ns", e.timer_step_ns},
             {"medium", medium},
-            {"disk", e.disk ? place(*e.disk) : Json()},
+            {"disk", disk},
             {"seconds", e.seconds}};
 }
 

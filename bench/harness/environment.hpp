@@ -19,6 +19,7 @@ struct MediumKind {
 
 struct Environment {
     std::string cpu, kernel;
+    std::string began;     // The date and time, in UTC.
     std::string governor;  // It is "unknown" where it cannot be read.
     std::string compiler, build_type, version, checksum_path, clock;
     double timer_ns = 0;       // The clock adds this to each timed operation.
@@ -31,6 +32,7 @@ struct Environment {
     Emulate emulate = Emulate::no;
     ModelledLatency modelled;
     double seconds = 0;
+    bool has_own_warnings = false;  // The report itself says whether the medium is durable.
 
     // Notes where the run's logs are, and what they have found there.
     void note_medium(const Scratch& scratch, const MediumInfo& found);

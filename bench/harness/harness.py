@@ -62,6 +62,8 @@ class Table:
         if WANTS_JSON:
             print(json.dumps(row), flush=True)
             return
+        if not self._keys:
+            print("Durability was NOT CHECKED: `cinnabar bench device FOLDER` does that.\n")
         if self._keys != list(row):
             print("\n" * bool(self._keys) + f"| {' | '.join(row)} |\n{'|---' * len(row)}|")
             self._keys = list(row)

@@ -7,6 +7,7 @@
 #include <cstdio>
 #include <optional>
 
+#include "harness/storage.hpp"
 #include "store/cases.hpp"
 #include "store/cinnabar_store.hpp"
 
@@ -172,6 +173,10 @@ class Suite {
         label += scratch.place().file_system;
         if (bench::is_memory(scratch.place().file_system) != shape.is_tmpfs)
             label += shape.is_tmpfs ? ", NOT TMPFS" : ", NOT A DISK";
+        if (const bench::Storage storage = bench::storage_of(scratch.path()); !shape.is_tmpfs)
+            label += !storage.not_durable.empty() ? ", NOT DURABLE"
+                     : storage.is_hidden          ? ", durability NOT CHECKED"
+                                                  : "";
         state.SetLabel(label + (options_.is_quick ? ", too quick to mean anything" : ""));
         const Site site = {scratch.path(), shape.is_tmpfs, pool_bytes};
         const uint64_t slice_ns = shape.is_tmpfs ? options_.tmpfs_slice_ns : options_.disk_slice_ns;

@@ -1,7 +1,10 @@
-#include "device/storage.hpp"
+#include "harness/storage.hpp"
 
+#include <linux/loop.h>
+#include <sys/ioctl.h>
 #include <sys/sysmacros.h>
 
+#include <algorithm>
 #include <fstream>
 #include <sstream>
 
@@ -50,8 +53,44 @@ std::string read_mount(const std::string& folder, Storage& storage) {
     return unescaped(source);
 }
 
+Storage storage_under(const std::string& folder, int depth);
+
+// A loop device's file may have been deleted, so its folder is asked. From a container, that path
+// may name another folder, or none.
+void check_backing_file(const std::string& device, const fs::path& file, int depth,
+                        Storage& storage) {
+    const auto folder = os::status_of(file.parent_path());
+    loop_info64 loop = {};
+    const bool is_known =
+        ::ioctl(os::Descriptor::open(device, O_RDONLY).get(), LOOP_GET_STATUS64, &loop) == 0;
+    if (!folder || (is_known ? loop.lo_device != folder->st_dev : !os::status_of(file))) {
+        storage.is_hidden = true;
+    } else if (is_memory(file_system_of(file.parent_path()))) {
+        storage.not_durable.push_back(device + " keeps its data in memory");
+    } else {
+        const Storage below = storage_under(file.parent_path(), depth + 1);
+        storage.is_hidden |= below.is_hidden;
+        std::ranges::copy(below.not_durable, std::back_inserter(storage.not_durable));
+    }
+}
+
+// It follows a device of the device mapper or of a RAID to those below it.
+void check_device(fs::path device, int depth, Storage& storage) {
+    std::error_code error;
+    if (fs::exists(device / "partition", error)) device = device.parent_path();
+    const std::string name = device.filename();
+    if (name.starts_with("zram") || name.starts_with("ram") || name.starts_with("nullb"))
+        storage.not_durable.push_back("/dev/" + name + " keeps its data in memory");
+    if (name.starts_with("loop"))
+        check_backing_file("/dev/" + name, first_line_of(device / "loop/backing_file"), depth,
+                           storage);
+    for (const fs::directory_entry& lower : fs::directory_iterator(device / "slaves", error))
+        check_device(fs::canonical(lower, error), depth, storage);
+}
+
 // btrfs gives its files a device number of its own, so then the mount's source names the device.
-void read_device(const std::string& folder, const std::string& source, Storage& storage) {
+void read_device(const std::string& folder, const std::string& source, int depth,
+                 Storage& storage) {
     const auto of_source = os::status_of(source), of_folder = os::status_of(folder);
     const bool is_block = of_source && S_ISBLK(of_source->st_mode);
     const dev_t own = of_folder ? of_folder->st_dev : 0;
@@ -63,6 +102,7 @@ void read_device(const std::string& folder, const std::string& source, Storage& 
     if (error) {
         if (source.find('/') != std::string::npos)
             storage.device = source;  // It may be a server's.
+        storage.is_hidden = true;
         return;
     }
     const std::string name = device.filename();
@@ -71,22 +111,21 @@ void read_device(const std::string& folder, const std::string& source, Storage& 
     storage.write_cache = first_line_of(device / "queue/write_cache");
     for (const char* file : {"device/model", "dm/name", "loop/backing_file"})
         if (storage.model.empty()) storage.model = first_line_of(device / file);
-    // A loop device's file may have been deleted, so its folder is asked.
-    if (name.starts_with("zram") || name.starts_with("ram") ||
-        (name.starts_with("loop") &&
-         is_memory(file_system_of(fs::path(storage.model).parent_path()))))
-        storage.not_durable.push_back(storage.device + " keeps its data in memory");
+    check_device(device, depth, storage);
 }
 
-Storage storage_under(const std::string& folder, bool follows_overlay) {
+// A path may lead back to the mount that covers it, so the depth is limited.
+Storage storage_under(const std::string& folder, int depth) {
+    constexpr int kDepthMax = 4;
     Storage storage;
+    storage.is_hidden = depth == kDepthMax || !os::status_of(folder);
+    if (storage.is_hidden) return storage;
     const std::string source = read_mount(folder, storage);
     if (is_memory(file_system_of(folder))) {
         storage.not_durable.push_back(storage.file_system + " keeps its files in memory");
         return storage;
     }
-    read_device(folder, source, storage);
-    bool is_visible = storage.file_system != "overlay";
+    read_device(folder, source, depth, storage);
     std::istringstream options(storage.mount_options);
     for (std::string option; std::getline(options, option, ',');) {
         if (option == "nobarrier" || option == "barrier=0")
@@ -95,24 +134,33 @@ Storage storage_under(const std::string& folder, bool follows_overlay) {
         if (option == "volatile" || option == "fsync=volatile")
             storage.not_durable.emplace_back(
                 "the overlay is mounted as volatile, so it skips every sync");
-        if (!follows_overlay || !option.starts_with("upperdir=/")) continue;
-        const Storage upper = storage_under(unescaped(option.substr(option.find('/'))), false);
+        if (!option.starts_with("upperdir=/")) continue;
+        const Storage upper = storage_under(unescaped(option.substr(option.find('/'))), depth + 1);
         storage.device = upper.device;
         storage.model = upper.model;
         storage.write_cache = upper.write_cache;
-        is_visible = upper.file_system != "overlay" && upper.file_system != "unknown";
-        if (is_visible)
-            storage.not_durable.insert(storage.not_durable.end(), upper.not_durable.begin(),
-                                       upper.not_durable.end());
+        storage.is_hidden = upper.is_hidden || upper.file_system == "overlay";
+        if (upper.file_system != "overlay")
+            std::ranges::copy(upper.not_durable, std::back_inserter(storage.not_durable));
     }
-    storage.is_hidden = !is_visible || (storage.device.empty() && storage.not_durable.empty());
     return storage;
 }
 
 }  // namespace
 
 Storage storage_of(const std::string& folder) {
-    return storage_under(folder, true);
+    return storage_under(folder, 0);
+}
+
+std::vector<std::string> warnings_on(const Storage& storage) {
+    std::vector<std::string> sentences;
+    if (storage.is_hidden)
+        sentences.emplace_back(
+            "Durability was NOT CHECKED: the storage below this file system is not visible from "
+            "here.");
+    for (const std::string& reason : storage.not_durable)
+        sentences.push_back("WARNING: these forces are NOT DURABLE: " + reason + ".");
+    return sentences;
 }
 
 }  // namespace cinnabar::bench

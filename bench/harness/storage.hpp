@@ -18,5 +18,7 @@ struct Storage {
 };
 
 Storage storage_of(const std::string& folder);
+// Sentences that say why forces are not durable there, or that this could not be checked.
+std::vector<std::string> warnings_on(const Storage& storage);
 
 }  // namespace cinnabar::bench
