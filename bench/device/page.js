@@ -3,18 +3,17 @@ const ETCD_P99_NS = 10e6;
 table(main, data.results, {
   [`records of ${size(data.results[0].record_bytes)}`]: row => row.case,
   "per second": row => count(row.records_per_s.median),
-  "p50": row => time(row.force_ns_p50 ?? null),
-  "p99": row => time(row.force_ns_p99 ?? null),
-  "p99.9": row => time(row.force_ns_p999 ?? null),
-  "maximum": row => time(row.force_ns_max ?? null)});
+  "p50": row => time(row.force_ns_p50),
+  "p99": row => time(row.force_ns_p99),
+  "p99.9": row => time(row.force_ns_p999),
+  "maximum": row => time(row.force_ns_max)});
 
 add(main, "h2", "Latency over time");
 const charts = add(main, "div");
 charts.className = "charts";
-const timed = data.results.filter(row => row.over_time);
-const all = timed.flatMap(row => row.over_time);
+const all = data.results.flatMap(row => row.over_time);
 const end = Math.max(...all.map(interval => interval.s));
-for (const row of timed) {
+for (const row of data.results) {
   const points = (label, key, colour) => ({
     label, data: row.over_time.map(interval => ({x: interval.s, y: interval[key]})),
     backgroundColor: colour, borderColor: colour, pointRadius: 2.5});

@@ -1,4 +1,6 @@
 // The cases of the device benchmark, and its verdict.
+#include <sys/utsname.h>
+
 #include <algorithm>
 #include <deque>
 #include <mutex>
@@ -23,7 +25,8 @@ constexpr char kDeviceScript[] =
 #include "device_page.inc"
     ;
 
-// The times of one writer's forces: their distribution, and their course in 200 intervals.
+// The times of a case's forces: their distribution, and their course in 200 intervals. Any thread
+// may add one.
 class Latencies {
   public:
     explicit Latencies(double seconds) : interval_ns_(static_cast<uint64_t>(seconds * 1e9 / 200)) {}
@@ -32,7 +35,11 @@ class Latencies {
     void time(const Force& force) {
         const uint64_t began = Clock::monotonic_ns();
         force();
+        add_since(began);
+    }
+    void add_since(uint64_t began) {
         const uint64_t ns = Clock::monotonic_ns() - began;
+        const std::lock_guard lock(mutex_);
         all_.add(ns);
         max_ns_ = std::max(max_ns_, ns);
         Interval& interval = intervals_[(began - start_ns_) / interval_ns_];
@@ -59,6 +66,7 @@ class Latencies {
     };
 
     const uint64_t start_ns_ = Clock::monotonic_ns(), interval_ns_;
+    std::mutex mutex_;
     Histogram all_;
     uint64_t max_ns_ = 0;
     std::map<uint64_t, Interval> intervals_;
@@ -119,35 +127,45 @@ class ReleasingLog {
 
     const MediumInfo& medium() const { return log_.medium(); }
 
-    // Any thread may call these two.
-    void make_room() {
-        constexpr uint64_t kRetainedBytes = uint64_t{4} << 20;
-        if (stream_.durable().value < stream_.low_water().value + kRetainedBytes) return;
-        const std::lock_guard lock(releasing_);
-        value_of(log_.release(service_, stream_.durable()));
+    // Any thread may call it.
+    void force(Bytes record) {
+        make_room();
+        value_of(stream_.append(record));
     }
-    void force(Bytes record) { value_of(stream_.append(record)); }
 
-    // Returns the records a second.
-    double keep_in_flight(Bytes record, uint64_t length_ns) {
-        std::deque<Lsn> in_flight;
+    // Returns the records a second. A record's time ends when this thread has seen it durable.
+    double keep_in_flight(Bytes record, uint64_t length_ns, Latencies& times) {
+        std::deque<std::pair<uint64_t, Lsn>> in_flight;
+        const auto finish_oldest = [&] {
+            value_of(stream_.wait_durable(in_flight.front().second));
+            times.add_since(in_flight.front().first);
+            in_flight.pop_front();
+        };
         const double began = now_us();
         double count = 0;
         for (; count < kConcurrency || now_us() - began < static_cast<double>(length_ns) / 1e3;
              ++count) {
-            if (in_flight.size() == kConcurrency) {
-                value_of(stream_.wait_durable(in_flight.front()));
-                in_flight.pop_front();
-            }
+            if (in_flight.size() == kConcurrency) finish_oldest();
+            Lsn& lsn = in_flight.emplace_back(Clock::monotonic_ns(), Lsn()).second;
             make_room();
-            in_flight.push_back(value_of(stream_.append(record, {.durability = Durability::lazy})));
-            value_of(stream_.request_force(in_flight.back()));
+            lsn = value_of(stream_.append(record, {.durability = Durability::lazy}));
+            value_of(stream_.request_force(lsn));
         }
-        value_of(stream_.wait_durable(in_flight.back()));
+        while (!in_flight.empty()) finish_oldest();
         return count * 1e6 / (now_us() - began);
     }
 
   private:
+    void make_room() {
+        constexpr uint64_t kRetainedBytes = uint64_t{4} << 20;
+        const auto is_due = [this] {
+            return stream_.durable().value >= stream_.low_water().value + kRetainedBytes;
+        };
+        if (!is_due()) return;
+        const std::lock_guard lock(releasing_);
+        if (is_due()) value_of(log_.release(service_, stream_.durable()));
+    }
+
     Log log_;
     Stream stream_;
     const ServiceId service_;
@@ -167,7 +185,8 @@ MediumPlace place_in(const DeviceBenchOptions& options) {
             std::min(room.usable_bytes - pool_bytes, kFileBytesMax), ""};
 }
 
-// The single writers get most of the time, because percentiles need samples.
+// The single writers get most of the time, because percentiles need samples. Making room counts
+// towards a force, so that no stall goes unseen.
 Json measure_rows(Run& run, const DeviceBenchOptions& options, ReleasingLog& log,
                   SyncedFile& file) {
     std::vector<std::byte> record(options.record_bytes);
@@ -175,25 +194,23 @@ Json measure_rows(Run& run, const DeviceBenchOptions& options, ReleasingLog& log
     file.make_room(record);
     const auto rounds = static_cast<uint32_t>(std::max(2 * options.seconds, 5.0));
     const auto tenth_ns = static_cast<uint64_t>(options.seconds * 1e8 / rounds);
-    Latencies of_log(options.seconds), of_file(options.seconds);
-    const auto to_log = [&](unsigned) {
-        log.make_room();
-        of_log.time([&] { log.force(record); });
-    };
+    Latencies of_log(options.seconds), of_file(options.seconds), of_writers(options.seconds),
+        of_requests(options.seconds);
+    const auto to_log = [&](unsigned) { of_log.time([&] { log.force(record); }); };
     const auto to_file = [&](unsigned) {
-        file.make_room(record);
-        of_file.time([&] { file.force(record); });
+        of_file.time([&] {
+            file.make_room(record);
+            file.force(record);
+        });
     };
-    const auto with_others = [&](unsigned) {
-        log.make_room();
-        log.force(record);
-    };
+    const auto with_others = [&](unsigned) { of_writers.time([&] { log.force(record); }); };
     const std::vector<Case> cases = {
         {"cinnabar", [&] { return measure_throughput(1, 4 * tenth_ns, to_log); }},
         {"fdatasync", [&] { return measure_throughput(1, 4 * tenth_ns, to_file); }},
         {"cinnabar, 32 writers",
          [&] { return measure_throughput(kConcurrency, tenth_ns, with_others); }},
-        {"cinnabar, 32 in flight", [&] { return log.keep_in_flight(record, tenth_ns); }}};
+        {"cinnabar, 32 in flight",
+         [&] { return log.keep_in_flight(record, tenth_ns, of_requests); }}};
     const double end_s = run.seconds() + options.seconds;
     const Samples rates =
         run.interleave("forces", cases, {rounds, false, [&] { return run.seconds() < end_s; }});
@@ -205,6 +222,8 @@ Json measure_rows(Run& run, const DeviceBenchOptions& options, ReleasingLog& log
                         {"rate_to_fdatasync", rates.ratio(one.name, "fdatasync")}});
     rows[0].update(of_log.to_json());
     rows[1].update(of_file.to_json());
+    rows[2].update(of_writers.to_json());
+    rows[3].update(of_requests.to_json());
     return rows;
 }
 
@@ -249,7 +268,7 @@ std::string failure_of(const Json& rows, const Storage& storage,
     if (!limit) return "";
     if (!storage.not_durable.empty())
         return "--p99-max is not met, because " + storage.not_durable[0];
-    for (const Json& row : rows)
+    for (const Json& row : {rows[0], rows[1]})
         if (row.value("force_ns_p99", int64_t{0}) > limit->count())
             return "p99 with " + as_value(row["case"]) + " is " + as_duration(row["force_ns_p99"]) +
                    ", which is above --p99-max";
@@ -269,7 +288,10 @@ Report measure_device(Run& run, const DeviceBenchOptions& options) {
         storage.not_durable.emplace_back("the kernel does not report this memory as persistent");
     const Json rows = measure_rows(run, options, log, file);
     const auto or_null = [](const std::string& text) { return text.empty() ? Json() : Json(text); };
+    utsname machine = {};
+    ::uname(&machine);
     const Json json = {
+        {"host", std::string(machine.nodename)},
         {"storage",
          {{"device", or_null(storage.device)},
           {"model", or_null(storage.model)},
@@ -293,19 +315,28 @@ Report measure_device(Run& run, const DeviceBenchOptions& options) {
                                 {"p99", "force_ns_p99", as_duration},
                                 {"p99.9", "force_ns_p999", as_duration},
                                 {"maximum", "force_ns_max", as_duration}});
-    text += "\n" +
-            table({rows[2], rows[3]}, {{"with group commit", "case"},
-                                       {"per second", "records_per_s"},
-                                       {"times fdatasync", "rate_to_fdatasync", as_spread}}) +
-            "\n";
+    text += "\n" + wrapped("Against fdatasync, the rate of 32 writers is " +
+                           as_spread(rows[2]["rate_to_fdatasync"]) + ", and that of 32 in flight " +
+                           as_spread(rows[3]["rate_to_fdatasync"]) + ".");
     for (const Json& sentence : json["findings"]) text += wrapped(sentence);
     return run.report(json, text, failure_of(rows, storage, options.p99_max));
 }
 
 std::string device_page(const Json& report) {
     Json data = report;
-    data.update({{"title", "Forces in " + as_value(report["environment"]["medium"]["directory"])},
-                 {"caveats", ""}});
+    const Json &environment = report["environment"], &noise = report["noise"];
+    data["labels"].insert(
+        data["labels"].begin(),
+        {"machine: " + as_value(report["host"]) + ", " + as_value(environment["cpu"]) + ", " +
+             counted(environment["cores"].get<uint64_t>(), "core") + ", " +
+             as_value(environment["kernel"]),
+         "measured at " + as_value(environment["began"]) + " with cinnabar " +
+             as_value(environment["version"])});
+    Quartiles spread;
+    spread.q1 = noise["q1"];
+    spread.q3 = noise["q3"];
+    data.update({{"title", "Forces in " + as_value(environment["medium"]["directory"])},
+                 {"caveats", noise_warning(spread, "the rounds'").value_or("")}});
     return html_page(data, kDeviceScript);
 }
 

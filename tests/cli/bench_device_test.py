@@ -65,7 +65,6 @@ class BenchDevice(ProgramTest):
         for row in rows:
             self.assertEqual(row["record_bytes"], 8192)
             self.assertGreater(row["records_per_s"]["median"], 0)
-        for row in rows[:2]:
             times = [row["force_ns_" + key] for key in ("p50", "p99", "p999", "max")]
             self.assertEqual(times, sorted(times))
             self.assertEqual(max(one["max_ns"] for one in row["over_time"]), times[-1])
@@ -98,6 +97,16 @@ class BenchDevice(ProgramTest):
         os.remove(os.path.join(self.folder, "rw.image"))
         (reason,) = self.storage(place)["not_durable"]
         self.assertIn("keeps its data in memory", reason)
+
+    def test_an_image_that_is_out_of_sight_is_not_vouched_for(self):
+        os.mkdir(folder := os.path.join(self.folder, "images"))
+        place = self.ext4(folder, "rw")
+        subprocess.run(["mount", "--bind", self.disk, folder], check=True)
+        self.addCleanup(subprocess.run, ["umount", "-l", folder])
+        self.assertTrue(self.storage(place)["hidden"])
+        self.assertIn(b"NOT CHECKED", self.ok(
+            "bench", "force", "--only", "cinnabar_disk", "--record-bytes", "256", "--rounds", "1",
+            "--area", "4M", "--disk-directory", place))
 
     def test_an_overlay_is_judged_by_its_options_and_its_upper_folder(self):
         self.skip_without_a_disk()

@@ -68,8 +68,11 @@ class BenchPageTest(ProgramTest):
     def test_the_page_of_a_device_shows_latency_over_time(self):
         self.ok("bench", "device", "/dev/shm", "--seconds", "0.2", "--html", self.page)
         dom = self.render()
-        self.assertEqual(re.findall(r"<figcaption>([^<]*)", dom), ["cinnabar", "fdatasync"])
-        self.assertIn("<title>painted true,true</title>", dom)
+        self.assertEqual(re.findall(r"<figcaption>([^<]*)", dom), [
+            "cinnabar", "fdatasync", "cinnabar, 32 writers", "cinnabar, 32 in flight"])
+        self.assertIn(f"<li>machine: {os.uname().nodename}, ", dom)
+        self.assertRegex(dom, r"<li>measured at \d{4}-\d\d-\d\d")
+        self.assertIn("<title>painted true,true,true,true</title>", dom)
         for text in "NOT DURABLE", "etcd asks for", "<td>cinnabar, 32 writers</td>":
             self.assertIn(text, dom)
 
