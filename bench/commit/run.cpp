@@ -111,7 +111,7 @@ class Stand {
         log_.emplace(value_of(Log::open(scratch / "log", options_)));
         stream_.emplace(value_of(log_->add_stream("appends", Writers::many)));
         service_ = value_of(log_->add_service("appends", "bench"));
-        if (!medium.on_disk) warm_up();
+        if (!medium.on_disk) touch_pages();
     }
 
     // With the votes "half", every other participant is volatile.
@@ -169,13 +169,13 @@ class Stand {
     }
 
     // Uses all of both logs once, since the first store to a page costs more than a transaction.
-    void warm_up() {
+    void touch_pages() {
         const std::vector<Part*> eight = parts(8);
-        for (uint64_t i = 0; i < kPoolBytes / 128; ++i) {
+        warm_up(kPoolBytes / 128, [&](uint64_t i) {
             append();
             if (i % eight.size() == 0) transact(eight);
             if (i % 1024 == 0) make_room();
-        }
+        });
     }
 
     const std::string path_;

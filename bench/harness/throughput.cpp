@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "harness/clock.hpp"
+#include "harness/stop.hpp"
 
 namespace cinnabar::bench {
 
@@ -37,6 +38,14 @@ double measure_throughput(unsigned threads, uint64_t length_ns,
     }
     return static_cast<double>(all.operations) * 1e9 /
            static_cast<double>(all.end_ns + 1 - start_ns);
+}
+
+void warm_up(uint64_t count, const std::function<void(uint64_t)>& step) {
+    const uint64_t end_ns = Clock::monotonic_ns() + 2'000'000'000;
+    for (uint64_t number = 0; number < count && Clock::monotonic_ns() < end_ns; ++number) {
+        throw_if_stopped();
+        step(number);
+    }
 }
 
 }  // namespace cinnabar::bench

@@ -13,4 +13,8 @@ double measure_throughput(unsigned threads, uint64_t length_ns,
                           const std::function<void(unsigned)>& operation,
                           uint64_t operations_max = UINT64_MAX);
 
+// Calls `step` with the numbers below `count`, but for two seconds at most, because the medium may
+// be slower than the benchmark expects. It throws after a signal (stop.hpp).
+void warm_up(uint64_t count, const std::function<void(uint64_t)>& step);
+
 }  // namespace cinnabar::bench

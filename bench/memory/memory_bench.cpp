@@ -96,7 +96,7 @@ class MemoryRun {
                 own / "bank",
                 {.in_place = in_place, .emulate = Emulate::cache_line, .lock_ranges = locks});
             // Until the log has wrapped, each of its pages and of the region's costs a fault.
-            for (int i = 0; i < 70'000; ++i) bank.transfer();
+            warm_up(70'000, [&](uint64_t) { bank.transfer(); });
             if (!in_place && !locks)
                 compare("emulated, one phase", transfers(bank), "libpmemobj", baseline);
             compare(std::string("emulated, ") + name,
@@ -130,7 +130,8 @@ class MemoryRun {
         const auto recoveries = [this](MemoryBank& one, int commits) -> Rate {
             return [this, &one, commits] {
                 one.truncate();
-                for (int i = 0; i < commits / (options_.quick ? 10 : 1); ++i) one.transfer();
+                for (int i = 0; i < commits / (options_.quick ? 10 : 1) && !is_stopped(); ++i)
+                    one.transfer();
                 return 1 / one.reopen();
             };
         };

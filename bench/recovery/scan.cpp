@@ -60,6 +60,7 @@ uint64_t fill_for_scan(Run& run, const RecoveryBenchOptions& options, const Scra
     for (unsigned i = 0; i < stream_count(); ++i) {
         Stream stream = value_of(log.add_stream("scan-" + std::to_string(i), Writers::one));
         for (uint64_t number = 0; number < records; ++number) {
+            throw_if_stopped();
             const RecoveryRecord record = recovery_record(number);
             value_of(
                 stream.append(std::as_bytes(std::span(record)), {.durability = Durability::lazy}));

@@ -106,7 +106,8 @@ void growing(const Place& place) {
         Stream stream = value_of(log.add_stream("s", Writers::one));
         const auto start = Clock::now();
         uint64_t count = 0;
-        for (; stream.appended().value < total; ++count) value_of(stream.append(record));
+        for (; stream.appended().value < total && !bench::is_stopped(); ++count)
+            value_of(stream.append(record));
         return static_cast<double>(count) / 1e3 / seconds_since(start);
     };
     compare(
@@ -121,7 +122,7 @@ void opening(const Place& place) {
         auto path = place.create(name, {.pool_bytes = bytes + bytes / 4});
         Log log = value_of(Log::open(path, place.options));
         Stream stream = value_of(log.add_stream("s", Writers::one));
-        while (stream.appended().value < bytes)
+        while (stream.appended().value < bytes && !bench::is_stopped())
             value_of(stream.append(record, {.durability = Durability::lazy}));
         return path;
     };

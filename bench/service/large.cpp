@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "cinnabar/node.hpp"
+#include "harness/throughput.hpp"
 #include "service/cases.hpp"
 
 namespace cinnabar::service_bench {
@@ -143,7 +144,7 @@ void checkpoints(const Place& place) {
     Keeper keeper;
     const auto node = value_of(Node::open(place.create("node", {.pool_bytes = 3 * kStateBytes}),
                                           {.log = place.options, .services = {&keeper}}));
-    for (int i = 0; i < 3; ++i) keeper.write_checkpoint(records.bytes(), kStateBytes);
+    bench::warm_up(3, [&](uint64_t) { keeper.write_checkpoint(records.bytes(), kStateBytes); });
     compare(
         place, "64 MiB checkpoint, against 64 KiB records", "MiB/s",
         [&] {

@@ -3,6 +3,8 @@
 #include <vector>
 
 #include "cinnabar/retry.hpp"
+#include "harness/errors.hpp"
+#include "harness/throughput.hpp"
 #include "store/workload.hpp"
 
 namespace cinnabar::store_bench {
@@ -25,9 +27,10 @@ Result<std::unique_ptr<CinnabarStore>> CinnabarStore::open(const Site& site,
 Result<void> CinnabarStore::warm_pool(uint64_t pool_bytes) {
     const std::vector<std::string> keys(16, key_of(0));
     const std::string value(size_t{16} << 10, 'w');
-    for (uint64_t written = 0; written < pool_bytes; written += keys.size() * value.size())
-        if (auto done = put(0, keys, value); !done) return done;
-    return {};
+    return bench::catch_errors([&] {
+        bench::warm_up(pool_bytes / (keys.size() * value.size()),
+                       [&](uint64_t) { value_of(put(0, keys, value)); });
+    });
 }
 
 Result<void> CinnabarStore::put(unsigned /*thread*/, std::span<const std::string> keys,

@@ -9,6 +9,7 @@
 
 #include "base/check.hpp"
 #include "harness/errors.hpp"
+#include "harness/stop.hpp"
 #include "harness/throughput.hpp"
 
 namespace cinnabar::store_bench {
@@ -90,6 +91,7 @@ Result<void> Workload::load(Store& store) const {
     for (uint32_t number = 0; number < draws_.keys(); ++number) {
         keys.push_back(key_of(number));
         if (keys.size() < kKeysPerCommit && number + 1 < draws_.keys()) continue;
+        bench::throw_if_stopped();
         if (auto done = store.put(0, keys, value); !done) return done;
         keys.clear();
     }
