@@ -180,7 +180,7 @@ class Runs:
     @cached_property
     def features(self) -> list[Json]:
         command = "bench/cinnabar_service_bench {} /var/tmp --json"
-        return [row for case in ("mirror", "tail", "checkpoint") for row in
+        return [row for case in ("mirror", "tail", "checkpoint", "open") for row in
                 json.loads(self._run("cinnabar_service_bench", command.format(case)))["results"]]
 
     @cached_property

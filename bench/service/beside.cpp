@@ -53,10 +53,11 @@ double force_for(std::chrono::duration<double> time, Log& log, Stream& stream, S
     return static_cast<double>(count) / 1e3 / seconds_since(start);
 }
 
-double resident_mebibytes() {
-    std::ifstream status("/proc/self/status");
-    for (std::string line; std::getline(status, line);)
-        if (line.starts_with("VmRSS:")) return std::stod(line.substr(6)) / 1024;
+// Returns a number from a file of /proc/self.
+double own_figure(const std::string& file, const std::string& key) {
+    std::ifstream lines("/proc/self/" + file);
+    for (std::string line; std::getline(lines, line);)
+        if (line.starts_with(key)) return std::stod(line.substr(key.size()));
     return 0;
 }
 
@@ -128,21 +129,30 @@ void opening(const Place& place) {
     };
     const auto small = filled("small", 100 * kMiB);
     const auto large = filled("large", 1000 * kMiB);
-    const auto cost = [&](const std::filesystem::path& path, bool is_memory) {
-        return bench::Child([&](const bench::Channel& parent) {
-                   const auto start = Clock::now();
-                   const Log log = value_of(Log::open(path, place.options));
-                   parent.send(is_memory ? resident_mebibytes() : seconds_since(start) * 1e3);
-               })
-            .receive<double>();
+    // The child does not close the log, so each open but the first is a restart after a kill.
+    const auto restart = [&](const std::filesystem::path& path) -> bench::Sample {
+        const auto [ms, read, resident] =
+            bench::Child([&](const bench::Channel& parent) {
+                const double before = own_figure("status", "VmRSS:");
+                const auto start = Clock::now();
+                const Log log = value_of(Log::open(path, place.options));
+                parent.send(std::array{seconds_since(start) * 1e3,
+                                       own_figure("io", "read_bytes:") / kMiB,
+                                       (own_figure("status", "VmRSS:") - before) / 1024});
+                ::_exit(0);
+            }).receive<std::array<double, 3>>();
+        return {ms, {{"read", read}, {"resident", resident}}};
     };
-    for (const bool is_memory : {false, true})
-        compare(
-            place,
-            std::string("open with 1000 MiB, against 100 MiB: ") +
-                (is_memory ? "resident" : "time"),
-            is_memory ? "MiB" : "ms", [&] { return cost(large, is_memory); },
-            [&] { return cost(small, is_memory); });
+    const std::vector<bench::Case> cases = {
+        {"restart with 100 MiB of log", [&] { return restart(small); }},
+        {"restart with 1000 MiB of log", [&] { return restart(large); }}};
+    const bench::Samples samples = place.run.interleave("restarts", cases, {7, true});
+    for (const bench::Case& one : cases) {
+        report(place, one.name + ": time", "ms", bench::median(samples.of(one.name)));
+        for (const char* figure : {"read", "resident"})
+            report(place, one.name + ": " + figure, "MiB",
+                   bench::median(samples.of(one.name, figure)));
+    }
 }
 
 // Both files are in the same folder, so on a disk the two syncs share a device.

@@ -90,8 +90,8 @@ class Keeper : public Service {
         value_of(writer.finish());
     }
 
-    // Commits while `goes_on` holds, and returns the 99th percentile in microseconds.
-    double commit_p99(Node& node, const std::function<bool()>& goes_on) {
+    // Commits while `goes_on` holds, and returns a percentile in microseconds.
+    double commit_time(Node& node, size_t percentile, const std::function<bool()>& goes_on) {
         const std::vector<std::byte> record(64);
         std::vector<double> times;
         do {
@@ -102,7 +102,7 @@ class Keeper : public Service {
             times.push_back(seconds_since(start) * 1e6);
         } while (goes_on());
         std::ranges::sort(times);
-        return times[times.size() * 99 / 100];
+        return times[(times.size() - 1) * percentile / 100];
     }
 
   private:
@@ -155,20 +155,24 @@ void checkpoints(const Place& place) {
     keeper.write_checkpoint(records.bytes(), kLargeBytes, &heap);
     report(place, "heap to write it", "MiB", heap.mebibytes());
 
-    const auto during = [&] {
+    const auto during = [&](size_t percentile) {
         std::atomic<bool> is_written{false};
         const std::jthread writer([&] {
             keeper.write_checkpoint(records.bytes(), kStateBytes);
             is_written = true;
         });
-        return keeper.commit_p99(*node, [&] { return !is_written; });
+        return keeper.commit_time(*node, percentile, [&] { return !is_written; });
     };
     const auto without = [&] {
         const auto start = Clock::now();
-        return keeper.commit_p99(*node, [&] { return seconds_since(start) < 0.1; });
+        return keeper.commit_time(*node, 99, [&] { return seconds_since(start) < 0.1; });
     };
-    compare(place, "commit p99 during a 200 MiB checkpoint, against without", "us", during,
-            without);
+    compare(
+        place, "commit p99 during a 200 MiB checkpoint, against without", "us",
+        [&] { return during(99); }, without);
+    const bench::Case longest{"the longest commit during it", [&] { return during(100) / 1e3; }};
+    report(place, longest.name, "ms",
+           bench::median(place.run.interleave(longest.name, {longest}, {7}).of(longest.name)));
 }
 
 }  // namespace cinnabar::service_bench
