@@ -58,7 +58,8 @@ bool PageCache::Unit::is_fresh() const {
 }
 
 PageCache::PageCache(os::File file, std::span<std::byte> mapping, uint64_t segment_bytes)
-    : file_(std::move(file)),
+    : first_mapping_(mapping),
+      file_(std::move(file)),
       segment_bytes_(segment_bytes),
       // On XFS, a direct write could share a folio with a segment that is in use.
       may_expose_stale_blocks_(os::may_expose_stale_blocks(file_, os::Overlay::ignored)) {
@@ -82,6 +83,9 @@ const std::span<std::byte>* PageCache::mapping_of(const std::byte* at) const {
 }
 
 std::optional<uint64_t> PageCache::offset_of(const std::byte* at) const {
+    const uint64_t offset =
+        reinterpret_cast<uintptr_t>(at) - reinterpret_cast<uintptr_t>(first_mapping_.data());
+    if (offset < first_mapping_.size()) return offset;
     const std::lock_guard lock(mutex_);
     const auto* const mapping = mapping_of(at);
     return mapping == nullptr ? std::nullopt : std::optional<uint64_t>(at - mapping->data());

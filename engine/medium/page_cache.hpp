@@ -92,6 +92,7 @@ class PageCache {
     void unmap(uint64_t offset, uint64_t length) const;
     void advise(uint64_t offset, uint64_t length, int advice) const;
 
+    const Bytes first_mapping_;
     const os::File file_;
     const uint64_t segment_bytes_;
     const bool may_expose_stale_blocks_;

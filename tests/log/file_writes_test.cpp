@@ -178,10 +178,12 @@ TEST_P(FileWrites, ALimitOnFileSizesDoesNotHoldWithinThePool) {
     expect_ends_well([&] {
         Log log = open();
         Stream stream = must(log.add_stream("s", Writers::one));
+        // A limit that was read only once for each segment would end the process here.
+        must(stream.append(pattern(0, 10'000)));
         const rlimit small{4096, 4096};
         ASSERT_EQ(::setrlimit(RLIMIT_FSIZE, &small), 0);
         for (uint64_t i = 0; i < 20; ++i) must(stream.append(pattern(i, 10'000)));
-        EXPECT_EQ(read_all(stream).size(), 20U);
+        EXPECT_EQ(read_all(stream).size(), 21U);
     });
 }
 

@@ -208,7 +208,8 @@ class GroupCommit {
 
     void follow(uint64_t round) {
         await(finished_, round, followers_of(round).word);
-        if (still_asleep_.fetch_sub(1, std::memory_order_acq_rel) == 1) vacate(round);
+        if (still_asleep_.fetch_sub(1, std::memory_order_acq_rel) == 1)
+            vacate(round, std::unique_lock(mutex_));
     }
 
     // The leader of the open round calls it. Returns whether they have come.
@@ -262,26 +263,21 @@ class GroupCommit {
     }
 
     void end_round(uint64_t round) {
-        uint32_t followers = 0;
-        {
-            const std::lock_guard lock(mutex_);
-            followers = std::exchange(followers_of(round).count, 0);
-            busy_writers_ = std::min(1 + followers + open_writers(), kAwaitedWritersMax);
-            still_asleep_.store(followers, std::memory_order_relaxed);
-            finished_.store(round, std::memory_order_release);
-        }
-        if (followers == 0) return vacate(round);
+        std::unique_lock lock(mutex_);
+        const uint32_t followers = std::exchange(followers_of(round).count, 0);
+        busy_writers_ = std::min(1 + followers + open_writers(), kAwaitedWritersMax);
+        still_asleep_.store(followers, std::memory_order_relaxed);
+        finished_.store(round, std::memory_order_release);
+        if (followers == 0) return vacate(round, std::move(lock));
+        lock.unlock();
         wake(followers_of(round).word);
     }
 
     // Lets the leader of the next round begin.
-    void vacate(uint64_t round) {
-        bool leader_waits = false;
-        {
-            const std::lock_guard lock(mutex_);
-            vacated_.store(round, std::memory_order_release);
-            leader_waits = std::exchange(next_leader_.count, 0) != 0;
-        }
+    void vacate(uint64_t round, std::unique_lock<typename W::Mutex> lock) {
+        vacated_.store(round, std::memory_order_release);
+        const bool leader_waits = std::exchange(next_leader_.count, 0) != 0;
+        lock.unlock();
         if (leader_waits) wake(next_leader_.word);
     }
 

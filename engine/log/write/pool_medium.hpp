@@ -50,7 +50,8 @@ class PoolMedium {
                       : std::shared_ptr<const pool::Space>(std::shared_ptr<void>(), &space_);
     }
     SyncRange range_of(const std::byte* from, size_t length) const {
-        const uint64_t offset = present_space()->offset_of(from);
+        const uint64_t offset =
+            has_grown_.load() ? present_space()->offset_of(from) : space_.offset_of(from);
         return {offset, offset + length};
     }
 
@@ -64,6 +65,7 @@ class PoolMedium {
         group_.use_mapping(grown.space->base);
         const std::lock_guard lock(grown_mutex_);
         grown_ = grown.space;
+        has_grown_ = true;
         return {};
     }
 
@@ -201,6 +203,7 @@ class PoolMedium {
     const pool::Space& space_;
     M& medium_;
     GroupCommit<W> group_;
+    std::atomic<bool> has_grown_{false};
     std::atomic<size_t> streams_{0};
     std::atomic<uint64_t> features_;  // The incompatible features that are durably set.
     mutable typename W::Mutex superblock_mutex_;
