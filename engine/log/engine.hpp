@@ -111,7 +111,6 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
         found->second->close();
         found->second->with_ring([](SegmentRing<W>& ring) { ring.give_back_all(); });
         streams_.erase(found);
-        medium_.set_stream_count(streams_.size());
         keep_back();
         return {};
     }
@@ -281,7 +280,6 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
         const auto& core = streams_[start.name()] =
             std::make_shared<StreamCore<W>>(medium_, segments_, host, options_, start);
         requested_.add(core->parts().frames());
-        medium_.set_stream_count(streams_.size());
     }
 
     StreamCore<W>* core_of(uint32_t stream) const {

@@ -219,7 +219,7 @@ void PageCache::make_way(const std::byte* from, size_t length) {
 
 // A force waits for what the device has been given before, so the steps are small.
 void PageCache::write_back(const std::byte* from, size_t length) const {
-    constexpr uint64_t kStepBytes = uint64_t{512} << 10;
+    constexpr uint64_t kStepBytes = uint64_t{256} << 10;
     const os::NoCancellation during_an_append;
     const uint64_t offset = offset_of(from).value();
     for (uint64_t at = 0; at < length; at += kStepBytes)

@@ -441,6 +441,7 @@ TEST_P(DiskErrors, WritingBehindDoesNotTakeTheErrorFromAForce) {
     {
         Log log = must(Log::open(pool()));
         Stream stream = must(log.add_stream("large", Writers::one));
+        must(must(log.stream("s")).append(pattern(0, 100)));
         int failures = 0;
         around_write_back = [&](const std::function<int()>& write) {
             if (failures == 0) reject_writes();

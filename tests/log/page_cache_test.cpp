@@ -169,7 +169,7 @@ TEST_P(DiskWrites, OfABacklogDoNotWaitForASync) {
     must(set_mirror(path_, folder_ / "mirror"));
     Log log = open();
     Stream stream = must(log.add_stream("s", Writers::many));
-    must(log.add_stream("other", Writers::many));
+    must(must(log.add_stream("other", Writers::many)).append(pattern(0, 100)));
     const auto expect_few_dirty_pages = [&] {
         constexpr long kCachestat = 451;
         for (const auto& path : {path_, folder_ / "mirror"}) {

@@ -75,9 +75,18 @@ class PoolMedium {
 
     bool failed() const { return group_.failed(); }
 
-    // A stream's writes can hold up the forces of another one then.
-    bool has_several_streams() const { return streams_.load(std::memory_order_relaxed) > 1; }
-    void set_stream_count(size_t count) { streams_.store(count, std::memory_order_relaxed); }
+    // Whether a stream other than this one has been synced since the open.
+    bool has_synced_other_than(uint32_t stream) const {
+        const uint64_t synced = synced_stream_.load(std::memory_order_relaxed);
+        return synced != 0 && synced != stream;
+    }
+    void note_sync_of(uint32_t stream) {
+        uint64_t synced = synced_stream_.load(std::memory_order_relaxed);
+        while (
+            synced != stream && synced != kSeveralStreams &&
+            !synced_stream_.compare_exchange_weak(synced, synced == 0 ? stream : kSeveralStreams))
+            continue;
+    }
 
     // Every sync of the page domain goes through the group.
     GroupCommit<W>& group() { return group_; }
@@ -186,6 +195,8 @@ class PoolMedium {
     }
 
   private:
+    static constexpr uint64_t kSeveralStreams = UINT64_MAX;
+
     template <class Copy>
     Result<void> store_copy(Copy& copy, const Copy& next) {
         medium_.copy(Site::superblock_store, reinterpret_cast<std::byte*>(&copy),
@@ -204,7 +215,7 @@ class PoolMedium {
     M& medium_;
     GroupCommit<W> group_;
     std::atomic<bool> has_grown_{false};
-    std::atomic<size_t> streams_{0};
+    std::atomic<uint64_t> synced_stream_{0};
     std::atomic<uint64_t> features_;  // The incompatible features that are durably set.
     mutable typename W::Mutex superblock_mutex_;
     mutable std::mutex grown_mutex_;  // Nothing waits while it is held.

@@ -5,7 +5,8 @@
 //
 // The pages before the tail are written behind. All streams of a pool share its syncs, so a sync
 // that had to write a long backlog would hold up the forces of the others. The writer of a backlog
-// therefore writes it to the device as it goes, outside of group commit.
+// therefore writes it to the device as it goes, outside of group commit. A stream that is alone
+// in use does not, since one long sync takes less time.
 #pragma once
 
 #include <deque>
@@ -67,8 +68,8 @@ class StreamPages {
                                         const std::deque<LiveSegment>* run = nullptr) {
         uint64_t written = written_to_.load(std::memory_order_relaxed);
         uint64_t from = std::max(written, stored.begin);
-        if (stored.end < from + kBacklogBytesMax || !stream_.medium.has_several_streams() ||
-            !stream_.options.write_back ||
+        if (stored.end < from + kBacklogBytesMax ||
+            !stream_.medium.has_synced_other_than(stream_.number) || !stream_.options.write_back ||
             !written_to_.compare_exchange_strong(written, stored.end))
             return;
         for (uint64_t end = 0; from < stored.end; from = end) {
