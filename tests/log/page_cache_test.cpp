@@ -1,15 +1,19 @@
 // A small force on a disk writes only the pages that it touched, whatever used the file before.
 // The kernel's own count of the bytes that this thread dirtied is the measure.
 #include <fcntl.h>
+#include <linux/futex.h>
 #include <linux/magic.h>
 #include <sys/mman.h>
 #include <sys/statfs.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 
+#include "base/shared_word.hpp"
 #include "cinnabar/mirror.hpp"
 #include "fixture.hpp"
 #include "os/file.hpp"
+#include "os/mapping.hpp"
+#include "pool/pmemobj/metadata.hpp"
 
 namespace cinnabar::log_test {
 namespace {
@@ -161,6 +165,28 @@ TEST_P(DiskWrites, OfWholePagesReadNoneAndABatchTakesOneCall) {
         must(stream.append_batch(std::vector<Bytes>(count, record), {.atomic = true}));
     EXPECT_LT(io_counter("syscw:") - calls, 30U);
     EXPECT_EQ(read_all(stream).size(), 830U);
+}
+
+// The reader's own polling would hide a missing wake-up, so this sleeps on the word itself.
+TEST_P(DiskWrites, AfterAPauseWakeAReaderOfTheFile) {
+    create(kMegabyte, 16 * kMegabyte);
+    Log log = open();
+    Stream stream = must(log.add_stream("s", Writers::one));
+    const os::File file = must(os::File::open(path_));
+    const auto mapping =
+        must(os::Mapping::map(file, os::Mapping::Access::read_random, file.size()));
+    const uint64_t& word =
+        reinterpret_cast<format::Catalogue*>(mapping->base() + pool::stated_catalogue_offset(file))
+            ->stream_line(0)
+            .announced;
+    const std::jthread writer([&](const std::stop_token& stop) {
+        for (; !stop.stop_requested(); std::this_thread::sleep_for(milliseconds(5)))
+            must(stream.append(pattern(0, 100)));
+    });
+    const timespec limit{30, 0};
+    while (::syscall(SYS_futex, &word, FUTEX_WAIT, static_cast<uint32_t>(load_shared(word)), &limit,
+                     nullptr, 0) != 0)
+        ASSERT_NE(errno, ETIMEDOUT);
 }
 
 // The sync that would have to write the backlog holds up the other stream.
