@@ -13,6 +13,7 @@
 #include <array>
 #include <csignal>
 #include <cstring>
+#include <sstream>
 
 #include "command_verdict.hpp"
 #include "crashkit/crash/unavailable.hpp"
@@ -98,6 +99,18 @@ class OpenedNote {
     int file_ = -1;
 };
 
+// The recording's own variables are left out.
+void add_to_environment(const std::string& variables) {
+    constexpr std::array<std::string_view, 5> kOwn = {"LD_PRELOAD", "LSAN_OPTIONS", kFileVariable,
+                                                      kNotesVariable, kSectorVariable};
+    std::istringstream all(variables);
+    for (std::string variable; std::getline(all, variable, '\0');) {
+        const std::string name = variable.substr(0, variable.find('='));
+        if (name != variable && std::ranges::count(kOwn, name) == 0)
+            ::setenv(name.c_str(), &variable[name.size() + 1], 1);
+    }
+}
+
 }  // namespace
 
 Result<void> RecoveryCommand::set_input(std::string_view input) {
@@ -116,6 +129,7 @@ void RecoveryCommand::become(const std::string& image, int output) const {
     ::dup2(::open(notes_.path_of(kInput).c_str(), O_RDONLY), STDIN_FILENO);
     ::dup2(output, STDOUT_FILENO);
     ::dup2(output, STDERR_FILENO);
+    add_to_environment(environment_);
     execute({"/bin/sh", "-c", line_ + " \"$1\"", "sh", image});
 }
 

@@ -15,8 +15,12 @@ namespace cinnabar::tool {
 // run() is called in a worker process, so whatever else it needs or learns is in the notes.
 class RecoveryCommand {
   public:
-    RecoveryCommand(std::string line, Notes notes, uint64_t memory_bytes)
-        : line_(std::move(line)), notes_(std::move(notes)), memory_bytes_(memory_bytes) {}
+    // The command gets the variables of `environment` too, which is as in kEnvironmentNote.
+    RecoveryCommand(std::string line, Notes notes, uint64_t memory_bytes, std::string environment)
+        : line_(std::move(line)),
+          notes_(std::move(notes)),
+          memory_bytes_(memory_bytes),
+          environment_(std::move(environment)) {}
 
     // Each input is a prefix of one text. Errors: io.
     Result<void> set_input(std::string_view input);
@@ -33,6 +37,7 @@ class RecoveryCommand {
     const std::string line_;
     const Notes notes_;
     const uint64_t memory_bytes_;
+    const std::string environment_;
     size_t input_bytes_ = 0;
 };
 

@@ -41,7 +41,8 @@ void clear(const Notes& notes) {
 // The recording that a program has left in a folder of notes. It is removed with this object.
 class MappedRecording {
   public:
-    explicit MappedRecording(const Notes& notes) : path_(notes.path_of(kRecordingNote)) {
+    explicit MappedRecording(const Notes& notes)
+        : path_(notes.path_of(kRecordingNote)), environment_(notes.take(kEnvironmentNote)) {
         (void)play([&](const Event& event) {
             is_empty_ = false;
             if (event.kind == Event::Kind::print) output_ += event.bytes;
@@ -58,6 +59,7 @@ class MappedRecording {
     bool has_ended() const { return has_ended_; }
     bool is_output_late() const { return is_output_late_; }
     const std::string& output() const { return output_; }
+    const std::string& environment() const { return environment_; }
     Result<void> check_complete() const {
         if (!is_empty_) return {};
         return fail(Errc::io,
@@ -72,7 +74,7 @@ class MappedRecording {
     }
 
   private:
-    const std::string path_;
+    const std::string path_, environment_;
     std::string output_;
     bool is_empty_ = true;
     bool has_ended_ = false;
@@ -160,7 +162,8 @@ class CommandTest {
     const MappedRecording& recording_;
     const LeftoverProcesses descendants_;
     RecoveryCommand command_{request_.recover_command, request_.notes(),
-                             request_.options.search.recovery_memory_bytes_max};
+                             request_.options.search.recovery_memory_bytes_max,
+                             recording_.environment()};
     const crash::Options& options_ = request_.options.search;
     const crash::Test test_{.recover_file = [this](auto& image) { return command_.run(image); }};
     const crash::History history_;

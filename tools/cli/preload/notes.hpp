@@ -22,6 +22,8 @@ inline constexpr const char* kRecordingNote = "recording";
 inline constexpr const char* kLockNote = "mapped";
 // The path of the mapped file, and FileBefore's mark of its content at the first mapping.
 inline constexpr const char *kPathNote = "file.txt", *kBeganNote = "began.txt";
+// That program's environment, with a zero byte after each variable. It is removed once it is read.
+inline constexpr const char* kEnvironmentNote = "environment";
 // These exist if another program has mapped the file at the same time, if one has afterwards, and
 // if a child of the first has made it durable.
 inline constexpr const char* kTogetherNote = "together.txt";
@@ -35,6 +37,12 @@ struct Notes {
     // It returns nothing if there is no such note.
     std::optional<std::string> read(const char* name) const {
         return explain::read_file(os::File::open_quietly(path_of(name)));
+    }
+    // Reads a note, and removes it.
+    std::string take(const char* name) const {
+        std::string text = read(name).value_or("");
+        ::unlink(path_of(name).c_str());
+        return text;
     }
     void write(const char* name, const std::string& text = "") const {
         std::ofstream(path_of(name), std::ios::binary) << text;

@@ -27,6 +27,13 @@ std::string setting(const char* name) {
     return value == nullptr ? "" : value;
 }
 
+std::string whole_environment() {
+    std::string all;
+    for (char** variable = environ; variable != nullptr && *variable != nullptr; ++variable)
+        all.append(*variable).push_back('\0');
+    return all;
+}
+
 // It is never destroyed, because a thread that outlives main() may still use it.
 class Preloaded {
   public:
@@ -77,6 +84,9 @@ class Preloaded {
         if (event.kind == Event::Kind::attach) {
             notes_.write(kPathNote, foreign_.mapped_path());
             notes_.write(kBeganNote, foreign_.began_with());
+            if (output_.get() >= 0)
+                (void)explain::write_file(notes_.path_of(kEnvironmentNote),
+                                          std::as_bytes(std::span(environment_)));
         }
         if (event.kind > Event::Kind::content && event.kind < Event::Kind::problem)
             if (std::string bytes = new_output(); !bytes.empty())
@@ -126,6 +136,7 @@ class Preloaded {
     const std::string file_ = setting(kFileVariable);
     const Notes notes_{setting(kNotesVariable)};
     const uint64_t sector_bytes_ = std::strtoull(setting(kSectorVariable).c_str(), nullptr, 10);
+    const std::string environment_ = whole_environment();
     KeptFile recording_{notes_.path_of(kRecordingNote), O_WRONLY | O_APPEND};
     KeptFile output_{notes_.path_of(kOutputNote), O_RDONLY};
     std::atomic<bool> is_recording_ = false;
