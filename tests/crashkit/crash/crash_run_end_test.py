@@ -48,8 +48,8 @@ class End(CrashRun):
         sleeps = f"setsid sleep 100 & echo $! > {self.images}/pid; wait"
         write = ["sh", "-c", f"{LEDGER} write {self.file} right; {sleeps}"]
         out, said = self.interrupted(signal.SIGTERM, write, f"{LEDGER} check right")
-        self.assertEqual(out, "")
-        self.assertIn("interrupted by a signal (Terminated), and there is no report", said)
+        self.assertIn("interrupted by a signal (Terminated)", out)
+        self.assertIn("searching what was recorded", said)
 
     def test_an_interrupted_search(self):
         """It reports what it has found. The signal comes during the nth recovery, which is one of

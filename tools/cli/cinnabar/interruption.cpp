@@ -8,7 +8,7 @@ namespace cinnabar::tool {
 
 namespace {
 
-std::atomic<int> the_signal = 0;
+std::atomic<int> the_signal = 0, signal_count = 0;
 std::atomic<pid_t> forwarded_to = 0;
 
 void forward_signal() {
@@ -23,6 +23,7 @@ Interruption::Interruption() {
     struct sigaction handler = {};
     handler.sa_handler = [](int number) {
         the_signal = number;
+        ++signal_count;
         forward_signal();
     };
     handler.sa_flags = 0;  // without SA_RESTART: nothing waits on
@@ -39,6 +40,10 @@ Interruption::~Interruption() {
 
 bool Interruption::has_come() {
     return the_signal != 0;
+}
+
+int Interruption::signals_so_far() {
+    return signal_count;
 }
 
 void Interruption::forward_to(pid_t child) {

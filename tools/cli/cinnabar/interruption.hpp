@@ -20,6 +20,7 @@ class Interruption {
     Interruption& operator=(const Interruption&) = delete;
 
     static bool has_come();
+    static int signals_so_far();
     // Sends SIGTERM to the child if a signal has come, and at each later one. The handler does it,
     // because a signal may not interrupt the caller's wait. Pass 0 before the child is reaped.
     static void forward_to(pid_t child);

@@ -29,6 +29,8 @@ namespace {
 using crash::Event;
 
 constexpr std::chrono::milliseconds kMappedSearchTime(60'000);
+// It is less than the time that Docker leaves between SIGTERM and SIGKILL.
+constexpr std::chrono::seconds kSearchAfterSignal(8);
 constexpr const char* kLeftNote = "left.txt";  // the mark of the file at the end of the last run
 
 void clear(const Notes& notes) {
@@ -87,9 +89,11 @@ class CommandTest {
     CommandTest(const RunRequest& request, const MappedRecording& recording)
         : request_(request), recording_(recording) {
         // Processes that recoveries leave behind become children of this one.
-        workers_->go_on_while([] {
+        workers_->go_on_while([this] {
             while (::waitpid(-1, nullptr, WNOHANG) > 0) continue;
-            return !Interruption::has_come();
+            return Interruption::signals_so_far() == earlier_signals_ &&
+                   (earlier_signals_ == 0 ||
+                    crash::TimeBudget::Clock::now() < began_ + kSearchAfterSignal);
         });
     }
     ~CommandTest() {
@@ -124,6 +128,7 @@ class CommandTest {
     // It runs where the other recoveries run, so a path that it stores stays valid. The worker
     // creates its own file there again.
     Result<crash::Play> record_recovery(std::span<const std::byte> image) {
+        if (Interruption::has_come()) return fail(Errc::io, "");
         const Notes notes{request_.notes().path_of("inside.")};
         const std::string path = request_.image_folder() + "/cinnabar-image";
         clear(notes);
@@ -160,6 +165,8 @@ class CommandTest {
 
     const RunRequest& request_;
     const MappedRecording& recording_;
+    const int earlier_signals_ = Interruption::signals_so_far();
+    const crash::TimeBudget::Clock::time_point began_ = crash::TimeBudget::Clock::now();
     const LeftoverProcesses descendants_;
     RecoveryCommand command_{request_.recover_command, request_.notes(),
                              request_.options.search.recovery_memory_bytes_max,
@@ -220,8 +227,10 @@ Result<void> begin_run(const RunRequest& request) {
 Result<void> check_recorded(const RunRequest& request, const Result<std::string>& ending,
                             const MappedRecording& recording) {
     if (!ending) return fail(ending.error());
-    if (Interruption::has_come() && ending->empty()) return fail(Errc::io, Interruption::text());
-    if (Interruption::has_come() || (!recording.exists() && !ending->empty()))
+    const bool ends_now =
+        Interruption::has_come() && (!recording.exists() || !request.replay.empty());
+    if (ends_now && ending->empty()) return fail(Errc::io, Interruption::text());
+    if (ends_now || (!recording.exists() && !ending->empty()))
         return fail(Errc::not_found, *ending + ", and there is no report");
     if (recording.exists()) return recording.check_complete();
     std::error_code ignored;
@@ -236,6 +245,9 @@ Result<void> check_recorded(const RunRequest& request, const Result<std::string>
 }
 
 Result<crash::Report> search(const RunRequest& request, const MappedRecording& recording) {
+    if (Interruption::has_come())
+        say("searching what was recorded, for up to " + std::to_string(kSearchAfterSignal.count()) +
+            " s; another signal ends that");
     CommandTest test(request, recording);
     auto subject = test.start();
     if (!subject) return fail(subject.error());
