@@ -90,7 +90,7 @@ void MappedModel::print(std::string_view bytes) {
     constexpr size_t kShownMax = 400;
     printed_ += bytes.size();
     ++acknowledgements_;
-    if (!trace_) return;
+    if (!trace_ || bytes.empty()) return;
     bytes.remove_prefix(bytes.size() - std::min(bytes.size(), kShownMax));
     std::string text;
     std::istringstream lines{std::string(bytes)};

@@ -17,14 +17,17 @@ Result<void> put_image(const explain::Replay& token, MappedModel& model,
                                  image);
 }
 
-// `model` is left at the token's crash point.
+// `model` is left at the token's crash point, at which `show` is called if it is set.
 Result<std::vector<std::byte>> image_in(const Play& play, const explain::Replay& token,
-                                        std::optional<MappedModel>& model) {
+                                        std::optional<MappedModel>& model,
+                                        const std::function<Result<void>(uint64_t)>& show = {}) {
     std::vector<std::byte> bytes;
     model.reset();
     std::optional<Result<void>> outcome;
     const auto on_crash_point = [&](const std::string&) {
-        if (model->crash_points() == token.crash_point) outcome = put_image(token, *model, bytes);
+        if (model->crash_points() != token.crash_point) return;
+        outcome = put_image(token, *model, bytes);
+        if (*outcome && show) outcome = show(model->printed());
     };
     std::optional<Error> obstacle;
     const auto played = play([&](const Event& event) {
@@ -66,14 +69,11 @@ Result<std::vector<std::byte>> replay_mapped(const MappedSubject& subject, std::
                     "a crash test cannot trace the stores of its recovery, but '" +
                         std::string(line) + "' replays a crash during recovery");
     std::optional<MappedModel> model;
-    auto image = image_in(subject.play, tokens->front(), model);
+    auto image = image_in(subject.play, tokens->front(), model, subject.show_output);
     if (!image || tokens->size() == 1) return image;
     const auto memory = subject.workers.image(image->size());
     if (!memory) return fail(memory.error());
     std::memcpy(memory->data(), image->data(), image->size());
-    if (subject.show_output)
-        if (const auto shown = subject.show_output(model->printed()); !shown)
-            return fail(shown.error());
     const auto recovery = subject.record_recovery(*memory, model->domain());
     if (!recovery) return fail(recovery.error());
     return image_in(*recovery, tokens->back(), model);

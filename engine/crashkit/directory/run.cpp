@@ -7,6 +7,7 @@
 #include <cstring>
 #include <filesystem>
 
+#include "crashkit/crash/reply_remarks.hpp"
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/paths.hpp"
 #include "crashkit/directory/search/causes.hpp"
@@ -46,10 +47,7 @@ void remark_on_a_clean_search(Context& context, const Recording& recording,
         context.remark(
             "the recovery never opened a file of its image: does it use the path that it is "
             "given?");
-    if (recording.may_hide_early_reply)
-        context.remark(
-            "a sync followed a reply, and the client may have learnt of it before it printed; if "
-            "the reply itself is the promise, print the line at once");
+    if (recording.may_hide_early_reply) context.remark(kHiddenReplyRemark);
     const auto is_print = [](const Call& call) { return call.action == Call::Action::print; };
     const auto first = std::ranges::find_if(recording.calls, is_print);
     if (first == recording.calls.end())
@@ -82,9 +80,7 @@ Report test_recording(Context& context, const WorkloadRun& run, Subject& subject
     if (context.violations.empty() && report.recoveries > 0)
         remark_on_a_clean_search(context, recording, examined);
     if (!context.violations.empty() && recording.has_output_dated_back)
-        context.remark(
-            "output counts as printed when the reply that led to it was sent on a socket or pipe; "
-            "if that reply promises nothing, use --printed-only");
+        context.remark(kDatedBackRemark);
     if (!context.violations.empty() && !std::ranges::all_of(recording.syncs, [](const Sync& sync) {
             return sync.too_late.empty();
         }))

@@ -66,4 +66,27 @@ if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
                          PROPERTIES TIMEOUT 400 COST ${cost_long})
     set_property(TEST kit.crash_run_end APPEND PROPERTY LABELS full)
     set_tests_properties(kit.page PROPERTIES SKIP_RETURN_CODE 77)
+
+    if(TARGET cinnabar_crash_directory)
+        add_executable(job_counter job_counter.cpp)
+        target_link_libraries(job_counter PRIVATE cinnabar_flags)
+        list(APPEND programs "JOB_COUNTER=$<TARGET_FILE:job_counter>")
+        set(verdicts ${Python3_EXECUTABLE} -B
+            ${CMAKE_CURRENT_SOURCE_DIR}/crash_run_verdicts_test.py)
+        add_test(NAME kit.verdicts COMMAND ${verdicts} Today)
+        set_tests_properties(kit.verdicts PROPERTIES LABELS crash ENVIRONMENT "${programs}")
+        # tests/release builds in the same folders.
+        foreach(version 0.3.0 0.4.0)
+            set(release ${cinnabar_BINARY_DIR}/tests/release/${version})
+            add_test(NAME kit.build.${version}
+                     COMMAND ${cinnabar_SOURCE_DIR}/tests/release/make_release ${version} ${release}
+                             cinnabar_program cinnabar_crash_program)
+            set_tests_properties(kit.build.${version} PROPERTIES LABELS full TIMEOUT 1800
+                SKIP_RETURN_CODE 77 FIXTURES_SETUP kit_${version} RESOURCE_LOCK release_${version})
+            add_test(NAME kit.verdicts.${version} COMMAND ${verdicts} Released)
+            set_tests_properties(kit.verdicts.${version} PROPERTIES LABELS full TIMEOUT 600
+                FIXTURES_REQUIRED kit_${version}
+                ENVIRONMENT "${programs};RELEASED_BUILD=${release}/build")
+        endforeach()
+    endif()
 endif()

@@ -8,19 +8,22 @@
 #include <algorithm>
 #include <cstdio>
 #include <filesystem>
-#include <fstream>
 #include <memory>
 
 #include "command_verdict.hpp"
 #include "crashkit/crash/file_before.hpp"
 #include "crashkit/crash/mapped_subject.hpp"
+#include "crashkit/crash/reply_remarks.hpp"
 #include "crashkit/explain/image_file.hpp"
 #include "harness/progress.hpp"
 #include "interruption.hpp"
 #include "leftover_processes.hpp"
+#include "mapped_recording.hpp"
 #include "output.hpp"
 #include "recovery_command.hpp"
+#include "side_file_history.hpp"
 #include "side_files.hpp"
+#include "workload_watcher.hpp"
 
 namespace cinnabar::tool {
 
@@ -39,49 +42,6 @@ void clear(const Notes& notes) {
     for (const auto& entry : std::filesystem::directory_iterator(folder, ignored))
         if (entry.path().native().starts_with(notes.prefix)) ::unlink(entry.path().c_str());
 }
-
-// The recording that a program has left in a folder of notes. It is removed with this object.
-class MappedRecording {
-  public:
-    explicit MappedRecording(const Notes& notes)
-        : path_(notes.path_of(kRecordingNote)), environment_(notes.take(kEnvironmentNote)) {
-        (void)play([&](const Event& event) {
-            is_empty_ = false;
-            if (event.kind == Event::Kind::print) output_ += event.bytes;
-            has_ended_ = has_ended_ || event.kind == Event::Kind::end;
-            if (event.kind == Event::Kind::fence) is_output_late_ = output_.empty();
-        });
-    }
-    ~MappedRecording() { remove(); }
-    MappedRecording(const MappedRecording&) = delete;
-    MappedRecording& operator=(const MappedRecording&) = delete;
-
-    void remove() const { ::unlink(path_.c_str()); }
-    bool exists() const { return ::access(path_.c_str(), F_OK) == 0; }
-    bool has_ended() const { return has_ended_; }
-    bool is_output_late() const { return is_output_late_; }
-    const std::string& output() const { return output_; }
-    const std::string& environment() const { return environment_; }
-    Result<void> check_complete() const {
-        if (!is_empty_) return {};
-        return fail(Errc::io,
-                    "'" + path_ + "' was not written completely: is the file system full?");
-    }
-
-    Result<void> play(const crash::Sink& sink) const {
-        std::ifstream file(path_, std::ios::binary);
-        crash::play_recording(file, sink);
-        if (file.eof()) return {};
-        return fail(Errc::io, "'" + path_ + "' cannot be read");
-    }
-
-  private:
-    const std::string path_, environment_;
-    std::string output_;
-    bool is_empty_ = true;
-    bool has_ended_ = false;
-    bool is_output_late_ = false;  // There was a fence, and no output before the last.
-};
 
 // The workload's recording and the recovery command, as the subject of a test.
 class CommandTest {
@@ -107,10 +67,11 @@ class CommandTest {
     bool has_opened_an_image() const { return command_.has_opened_an_image(); }
 
     Result<crash::MappedSubject> start() {
+        if (const auto chosen = choose_side_files(); !chosen) return fail(chosen.error());
         if (const auto shown = command_.set_input(""); !shown) return fail(shown.error());
         if (const auto started = workers_->start(); !started) return fail(started.error());
         return crash::MappedSubject{
-            .play = [this](const crash::Sink& sink) { return recording_.play(sink); },
+            .play = [this](const crash::Sink& sink) { return play(sink); },
             .workers = *workers_,
             .check = [this](auto end, auto&) { return command_.verdict_on(end); },
             .history = history_,
@@ -118,13 +79,48 @@ class CommandTest {
             .output = recording_.output(),
             .show_output =
                 [this](uint64_t length) {
-                    return command_.set_input({recording_.output().data(), length});
+                    return command_.set_input({recording_.output().data(), length})
+                        .and_then([this] { return side_files_.show(date_); });
                 },
             .replay_text = [this](auto& token,
                                   size_t index) { return request_.command_of(token, index); }};
     }
 
   private:
+    // A change of a side file may acknowledge something, like output.
+    Result<void> play(const crash::Sink& sink) {
+        const std::set<uint64_t> changes = side_files_.dates();
+        return recording_.play(sink, [&](uint64_t date) {
+            date_ = date;
+            if (changes.contains(date)) sink({Event::Kind::print});
+        });
+    }
+
+    // One traced recovery shows which of them the command needs. The others are left alone.
+    Result<void> choose_side_files() {
+        if (side_files_.empty()) return {};
+        const std::string path = request_.image_folder() + "/cinnabar-image",
+                          image = recording_.last_image();
+        const auto become = [&] {
+            ::setpgid(0, 0);  // The command may signal its whole process group.
+            command_.become(path, ::open("/dev/null", O_WRONLY));
+        };
+        ::unlink(path.c_str());
+        const auto ending =
+            explain::write_file(path, std::as_bytes(std::span(image)))
+                .and_then([&] { return command_.set_input(recording_.output()); })
+                .and_then([&] {
+                    return run_to_end(
+                        {.become = [&] { watch_looks(become, request_.notes()); },
+                         .file = path,
+                         .notes = {request_.notes().path_of("inside.")},
+                         .time_max = 4 * options_.recovery_time_max + std::chrono::seconds(1)});
+                });
+        ::unlink(path.c_str());
+        if (!ending) return fail(ending.error());
+        return side_files_.keep_only(request_.notes().take(kLookedAtNote));
+    }
+
     // It runs where the other recoveries run, so a path that it stores stays valid. The worker
     // creates its own file there again.
     Result<crash::Play> record_recovery(std::span<const std::byte> image) {
@@ -167,6 +163,8 @@ class CommandTest {
     const MappedRecording& recording_;
     const int earlier_signals_ = Interruption::signals_so_far();
     const crash::TimeBudget::Clock::time_point began_ = crash::TimeBudget::Clock::now();
+    SideFileHistory side_files_{recording_.observations()};
+    uint64_t date_ = 0;  // Of the event that is being played.
     const LeftoverProcesses descendants_;
     RecoveryCommand command_{request_.recover_command, request_.notes(),
                              request_.options.search.recovery_memory_bytes_max,
@@ -195,7 +193,8 @@ Result<std::string> record_workload(const RunRequest& request) {
                           .notes = notes,
                           .sector_bytes = request.options.sector_bytes,
                           .time_max = request.options.workload_time_max,
-                          .waits_for_descendants = true});
+                          .waits_for_descendants = true,
+                          .is_traced = request.options.replies_acknowledge});
     notes.write(kLeftNote, crash::FileBefore(request.file).mark());
     if (notes.read(kTogetherNote))
         return fail(Errc::invalid_argument,
@@ -289,7 +288,18 @@ void add_remarks(const RunRequest& request, const MappedRecording& recording,
     remark_if(request.notes().read(kChildNote).has_value(),
               "a process that the workload forked after mapping the file also flushes it, which is "
               "not traced: flush from one process only");
+    const std::vector<Observation>& observed = recording.observations();
+    remark_if(!report.clean() && std::ranges::any_of(observed, &Observation::is_dated_back),
+              crash::kDatedBackRemark);
+    if (const auto reason = request.notes().read(kUntracedNote))
+        report.remarks.push_back(
+            {"replies and other files were not followed, so only what is printed counts as "
+             "acknowledged",
+             *reason, 1});
     if (!report.clean() || !report.workload_end.empty()) return;
+    remark_if(
+        std::ranges::count(observed, Observation::Kind::hidden_reply, &Observation::kind) != 0,
+        crash::kHiddenReplyRemark);
     const bool has_printed =
         !recording.output().empty() || !request.notes().read(kOutputNote).value_or("").empty();
     remark_if(!has_printed,

@@ -13,7 +13,9 @@
 
 #include "interruption.hpp"
 #include "leftover_processes.hpp"
+#include "observation.hpp"
 #include "output.hpp"
+#include "workload_watcher.hpp"
 
 namespace cinnabar::tool {
 
@@ -56,18 +58,26 @@ std::string wait_for(pid_t first, const LeftoverProcesses& processes, const Reco
     constexpr std::chrono::seconds kSilence(5);
     const auto end = Clock::now() + program.time_max;
     std::optional<Clock::time_point> told_at;
+    // A recovery still runs after a signal that has ended the workload.
+    const int earlier_signals = program.waits_for_descendants ? 0 : Interruption::signals_so_far();
     for (std::optional<int> status;; ::usleep(status ? 10'000 : 1000)) {
         if (int now = 0; !status && ::waitpid(first, &now, WNOHANG) == first) status = now;
-        if (status && processes.running().empty()) return wrong_end(*status);
-        if (Interruption::has_come()) return Interruption::text() + processes.kill();
+        // A tracer stays until all processes have ended.
+        const auto noted = program.notes.read(kStatusNote);
+        const bool has_first_ended = status || noted;
+        if (status && processes.running().empty())
+            return wrong_end(noted && !noted->empty() ? W_EXITCODE(0, std::atoi(noted->c_str()))
+                                                      : *status);
+        if (Interruption::signals_so_far() > earlier_signals)
+            return Interruption::text() + processes.kill();
         if (status && !program.waits_for_descendants) return processes.kill();
-        if (status && !told_at) told_at = Clock::now() + kSilence;
+        if (has_first_ended && !told_at) told_at = Clock::now() + kSilence;
         if (told_at && Clock::now() >= *told_at) {
             told_at = Clock::time_point::max();
             say("the workload's main process has exited; waiting for its child processes");
         }
         if (Clock::now() >= end)
-            return (status ? "the workload's child processes" : "the workload") +
+            return (has_first_ended ? "the workload's child processes" : "the workload") +
                    std::string(" did not finish within ") +
                    std::to_string(program.time_max.count() / 1000) + " s (--workload-seconds)" +
                    processes.kill();
@@ -115,6 +125,7 @@ std::string RunRequest::command_of(const std::string& line, size_t violation) co
                        shell_word(image);
     if (of_file && options.sector_bytes != RunRequest().options.sector_bytes)
         text += " --sector-bytes " + std::to_string(options.sector_bytes);
+    if (of_file && !options.replies_acknowledge) text += " --printed-only";
     text += workload.empty() ? "" : " --";
     for (const std::string& word : workload) text += " " + shell_word(word);
     return text;
@@ -123,10 +134,19 @@ std::string RunRequest::command_of(const std::string& line, size_t violation) co
 Result<std::string> record(const Recorded& program) {
     const auto preload = find_preload();
     if (!preload) return preload;
+    Recorded preloaded = program, traced = program;
+    preloaded.become = [&] { become_recorded(program, *preload); };
+    traced.become = [&] { watch_workload(preloaded.become, program.file, program.notes); };
+    if (program.is_traced)
+        if (auto ending = run_to_end(traced); !program.notes.read(kUntracedNote)) return ending;
+    return run_to_end(preloaded);
+}
+
+Result<std::string> run_to_end(const Recorded& program) {
     std::signal(SIGCHLD, SIG_DFL);  // Children are reaped unseen if it is ignored.
     const LeftoverProcesses processes;
     const pid_t child = ::fork();
-    if (child == 0) become_recorded(program, *preload);
+    if (child == 0) program.become();
     if (child < 0)
         return fail(Errc::io, std::string("cannot start a process: ") + std::strerror(errno));
     return wait_for(child, processes, program);

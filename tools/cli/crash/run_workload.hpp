@@ -24,7 +24,7 @@ struct RunRequest {
     std::string replay;
     std::string replayed_file;
     std::vector<std::string> workload;
-    // A file uses only the sector size, the two time limits and `search`.
+    // A file uses only the sector size, the two time limits, `replies_acknowledge` and `search`.
     crash::DirectoryOptions options;
 
     const std::string& image_folder() const { return options.search.image_folder; }
@@ -49,11 +49,14 @@ struct Recorded {
     std::chrono::milliseconds time_max{0};
     // Otherwise its other processes are killed when the first one ends.
     bool waits_for_descendants = false;
+    bool is_traced = false;  // See workload_watcher.hpp.
 };
 
 // Returns how the program has ended, if not well: "the workload died: Killed". All its processes
 // are killed if it takes too long, or if this program gets a signal. Errors: not_found (the library
 // is not installed), io.
 Result<std::string> record(const Recorded& program);
+// The same without the library or a tracer.
+Result<std::string> run_to_end(const Recorded& program);
 
 }  // namespace cinnabar::tool

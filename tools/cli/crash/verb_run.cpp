@@ -297,11 +297,9 @@ void add_directory_options(CLI::App& app, RunRequest& verb, CLI::Option* directo
         ->needs(directory)
         ->check(not_empty())
         ->type_name("FILE");
-    auto* printed_only =
-        app.add_flag_callback(
-               "--printed-only", [&verb] { verb.options.replies_acknowledge = false; },
-               "Count output from when it is printed, and not from the reply that led to it")
-            ->needs(directory);
+    auto* printed_only = app.add_flag_callback(
+        "--printed-only", [&verb] { verb.options.replies_acknowledge = false; },
+        "Count output from when it is printed, and not from the reply that led to it");
     app.add_flag("--recorded", verb.options.uses_recording,
                  "Search the recording of the last run in the image directory, without running the "
                  "workload")

@@ -1,0 +1,71 @@
+#include "mapped_recording.hpp"
+
+#include <algorithm>
+#include <fstream>
+
+namespace cinnabar::tool {
+
+using crash::Event;
+
+// The tracer misses output that takes no system call of the workload, as with io_uring.
+MappedRecording::MappedRecording(const Notes& notes)
+    : path_(notes.path_of(kRecordingNote)),
+      environment_(notes.take(kEnvironmentNote)),
+      observations_(decode_observations(notes.take(kObservationsNote))) {
+    summarise();
+    std::string observed;
+    for (const Observation& one : observations_)
+        if (one.kind == Observation::Kind::print) observed += prints_.emplace_back(one).bytes;
+    if (!observed.starts_with(output_)) prints_.clear();
+    std::ranges::stable_sort(prints_, {}, &Observation::date);
+    if (!prints_.empty()) summarise();
+}
+
+void MappedRecording::summarise() {
+    output_.clear();
+    (void)play([this](const Event& event) {
+        is_empty_ = false;
+        if (event.kind == Event::Kind::print) output_ += event.bytes;
+        has_ended_ = has_ended_ || event.kind == Event::Kind::end;
+        if (event.kind == Event::Kind::fence) is_output_late_ = output_.empty();
+    });
+}
+
+Result<void> MappedRecording::check_complete() const {
+    if (!is_empty_) return {};
+    return fail(Errc::io, "'" + path_ + "' was not written completely: is the file system full?");
+}
+
+Result<void> MappedRecording::play(const crash::Sink& sink,
+                                   const std::function<void(uint64_t)>& on_date) const {
+    std::ifstream file(path_, std::ios::binary);
+    auto print = prints_.begin();
+    uint64_t events = 0;
+    crash::play_recording(file, [&](const Event& event) {
+        const uint64_t date = events++;
+        if (event.kind > Event::Kind::content && event.kind < Event::Kind::problem) {
+            Event printed{Event::Kind::print};
+            for (; print != prints_.end() && print->date <= date; ++print)
+                printed.bytes += print->bytes;
+            if (!printed.bytes.empty()) sink(printed);
+            if (on_date) on_date(date);
+        }
+        if (event.kind != Event::Kind::print || prints_.empty()) sink(event);
+    });
+    if (file.eof()) return {};
+    return fail(Errc::io, "'" + path_ + "' cannot be read");
+}
+
+std::string MappedRecording::last_image() const {
+    std::string image;
+    (void)play([&](const Event& event) {
+        if (event.kind == Event::Kind::attach) image.resize(event.number);
+        if (event.kind != Event::Kind::content && event.kind != Event::Kind::store) return;
+        size_t used = 0;
+        for (const auto& [offset, length] : event.ranges)
+            image.replace(offset, length, event.bytes, std::exchange(used, used + length), length);
+    });
+    return image;
+}
+
+}  // namespace cinnabar::tool

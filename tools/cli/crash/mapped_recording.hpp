@@ -1,0 +1,47 @@
+// The recording that a program has left in a folder of notes, with what its tracer has observed.
+// The files are removed with this object.
+#pragma once
+
+#include "crashkit/crash/events.hpp"
+#include "observation.hpp"
+#include "preload/notes.hpp"
+
+namespace cinnabar::tool {
+
+class MappedRecording {
+  public:
+    explicit MappedRecording(const Notes& notes);
+    ~MappedRecording() { remove(); }
+    MappedRecording(const MappedRecording&) = delete;
+    MappedRecording& operator=(const MappedRecording&) = delete;
+
+    void remove() const { ::unlink(path_.c_str()); }
+    bool exists() const { return ::access(path_.c_str(), F_OK) == 0; }
+    bool has_ended() const { return has_ended_; }
+    bool is_output_late() const { return is_output_late_; }
+    // The lines are in the order in which they count.
+    const std::string& output() const { return output_; }
+    const std::string& environment() const { return environment_; }
+    const std::vector<Observation>& observations() const { return observations_; }
+    Result<void> check_complete() const;
+
+    // `on_date` is called before each event of the running program, with the number of earlier
+    // events.
+    Result<void> play(const crash::Sink& sink,
+                      const std::function<void(uint64_t)>& on_date = {}) const;
+    // The file with all of the recorded stores.
+    std::string last_image() const;
+
+  private:
+    void summarise();
+
+    const std::string path_, environment_;
+    const std::vector<Observation> observations_;
+    std::vector<Observation> prints_;  // If there are any, they replace those of the recording.
+    std::string output_;
+    bool is_empty_ = true;
+    bool has_ended_ = false;
+    bool is_output_late_ = false;  // There was a fence, and no output before the last.
+};
+
+}  // namespace cinnabar::tool

@@ -1,0 +1,126 @@
+#include "side_file_history.hpp"
+
+#include <algorithm>
+#include <cstdio>
+#include <sstream>
+
+#include "crashkit/directory/paths.hpp"
+#include "crashkit/explain/image_file.hpp"
+
+namespace cinnabar::tool {
+
+namespace {
+
+using crash::directory::parent_of;
+
+std::string kept_name_of(const std::string& path) {
+    return path + ".cinnabar-kept";
+}
+
+void apply_change(const Observation& change, std::optional<std::string>& content) {
+    if (change.kind == Observation::Kind::remove) return content.reset();
+    if (!content) content.emplace();
+    if (change.kind == Observation::Kind::resize || change.number > content->size())
+        content->resize(change.number);
+    content->replace(change.number, change.bytes.size(), change.bytes);
+}
+
+}  // namespace
+
+SideFileHistory::SideFileHistory(const std::vector<Observation>& observations) {
+    for (Observation change : observations) {
+        if (change.path.empty()) continue;
+        std::vector<Observation>& changes = files_[change.path].changes;
+        if (!changes.empty()) change.date = std::max(change.date, changes.back().date);
+        changes.push_back(std::move(change));
+    }
+    std::erase_if(files_, [](const auto& file) { return file.second.changes.back().date == 0; });
+}
+
+SideFileHistory::~SideFileHistory() {
+    for (auto& [path, file] : files_) put_back(path, file);
+    for (; !created_folders_.empty(); created_folders_.pop_back())
+        ::rmdir(created_folders_.back().c_str());
+}
+
+// A command that has found a directory missing may have wanted any file in it.
+Result<void> SideFileHistory::keep_only(const std::string& looked_at) {
+    std::set<std::string> paths;
+    std::istringstream list(looked_at);
+    for (std::string path; std::getline(list, path, '\0');) paths.insert(path);
+    std::erase_if(files_, [&](const auto& entry) {
+        const auto& [path, file] = entry;
+        bool is_wanted = paths.contains(path);
+        if (std::ranges::count(file.changes, Observation::Kind::lose, &Observation::kind) != 0)
+            return !is_wanted;
+        std::string folder = parent_of(path);
+        for (; !folder.empty() && !os::status_of(folder); folder = parent_of(folder))
+            is_wanted |= paths.contains(folder);
+        return !is_wanted && (os::status_of(path) || !paths.contains(folder + "/"));
+    });
+    for (const auto& [path, file] : files_)
+        if (std::ranges::count(file.changes, Observation::Kind::lose, &Observation::kind) != 0)
+            return fail(
+                Errc::invalid_argument,
+                "the recovery command reads '" + path +
+                    "', whose earlier content is not known, because the workload "
+                    "maps it or writes more than 4 MiB; print the acknowledgements instead, or "
+                    "use --printed-only if its final content will do");
+    return {};
+}
+
+std::set<uint64_t> SideFileHistory::dates() const {
+    std::set<uint64_t> all;
+    for (const auto& [path, file] : files_)
+        for (const Observation& change : file.changes) all.insert(change.date);
+    return all;
+}
+
+Result<void> SideFileHistory::show(uint64_t date) {
+    for (auto& [path, file] : files_) {
+        const auto count = static_cast<size_t>(
+            std::ranges::upper_bound(file.changes, date, {}, &Observation::date) -
+            file.changes.begin());
+        if (count == file.applied) continue;
+        // The first changes state the whole content.
+        if (count < file.applied) file.applied = 0;
+        for (; file.applied < count; ++file.applied)
+            apply_change(file.changes[file.applied], file.content);
+        if (count == file.changes.size())
+            put_back(path, file);
+        else if (auto replaced = replace(path, file); !replaced)
+            return replaced;
+    }
+    return {};
+}
+
+Result<void> SideFileHistory::replace(const std::string& path, File& file) {
+    if (!file.is_replaced) {
+        const std::string kept = kept_name_of(path);
+        if (os::status_of(kept))
+            return fail(Errc::io, "a run that was killed has left '" + kept +
+                                      "': remove it, or give it its old name back");
+        if (std::rename(path.c_str(), kept.c_str()) != 0 && errno != ENOENT)
+            return os::failed_to("rename", path);
+        file.is_replaced = true;
+    }
+    ::unlink(path.c_str());
+    if (!file.content) return {};
+    create_folder(parent_of(path));
+    // The file may be a script.
+    return explain::write_file(path, std::as_bytes(std::span(*file.content)), S_IRWXU);
+}
+
+void SideFileHistory::put_back(const std::string& path, File& file) {
+    if (std::exchange(file.is_replaced, false) &&
+        std::rename(kept_name_of(path).c_str(), path.c_str()) != 0)
+        ::unlink(path.c_str());
+}
+
+void SideFileHistory::create_folder(const std::string& path) {
+    if (path.empty() || os::status_of(path)) return;
+    create_folder(parent_of(path));
+    if (::mkdir(path.c_str(), S_IRWXU) == 0) created_folders_.push_back(path);
+}
+
+}  // namespace cinnabar::tool

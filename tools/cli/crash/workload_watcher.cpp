@@ -1,0 +1,275 @@
+#include "workload_watcher.hpp"
+
+#include <unistd.h>
+
+#include "observation.hpp"
+
+#ifdef CINNABAR_WITH_CRASH_DIRECTORY
+
+#include <sys/prctl.h>
+#include <sys/wait.h>
+
+#include <cstdio>
+#include <filesystem>
+#include <set>
+
+#include "crashkit/crash/events.hpp"
+#include "crashkit/crash/file_before.hpp"
+#include "crashkit/directory/failures.hpp"
+#include "crashkit/directory/paths.hpp"
+#include "crashkit/directory/record/replies.hpp"
+#include "crashkit/directory/record/tracer.hpp"
+
+namespace cinnabar::tool {
+
+namespace {
+
+namespace traced = crash::directory;
+using traced::FileCall;
+using traced::Verb;
+
+bool changes_regular_file(const FileCall& call) {
+    if (call.path.empty() || (call.status && !call.is_on_regular_file())) return false;
+    if (call.verb == Verb::open) return (call.flags & (call.status ? O_TRUNC : O_CREAT)) != 0;
+    return call.verb <= Verb::clone || call.maps_writable ||
+           (call.verb >= Verb::link && call.verb <= Verb::remove);
+}
+
+std::optional<std::string> bytes_at(const std::string& path, uint64_t offset, uint64_t length) {
+    std::string bytes(length, '\0');
+    if (os::File::open_quietly(path).read(offset, std::as_writable_bytes(std::span(bytes))) !=
+        length)
+        return std::nullopt;
+    return bytes;
+}
+
+// Writes the observations as they are made, so that they outlast a kill.
+class ObservationWriter {
+  public:
+    explicit ObservationWriter(const Notes& notes)
+        : file_(value_of(os::File::open(notes.path_of(kObservationsNote), O_WRONLY | O_CREAT))) {}
+
+    void add(const Observation& observation) {
+        const std::string bytes = encoded(observation);
+        value_of(file_.write(size_, std::as_bytes(std::span(bytes))));
+        size_ += bytes.size();
+    }
+
+    // A file's history begins with what it held before its first change.
+    void before_change(const FileCall& call) {
+        for (const std::string& path : {call.path, call.source})
+            if (!path.empty() && copied_bytes_.emplace(path, 0).second) add_state(path, 0);
+    }
+
+    void after_change(const FileCall& call, uint64_t date, uint64_t result) {
+        if (call.verb == Verb::write) return add_range(call.path, date, call.offset, result);
+        if (call.verb == Verb::map) return lose(call.path, UINT64_MAX);
+        for (const std::string& path : {call.path, call.source})
+            if (!path.empty()) add_state(path, date);
+    }
+
+  private:
+    void add_state(const std::string& path, uint64_t date) {
+        const auto status = os::status_of(path);
+        if (!status) return add({Observation::Kind::remove, date, path});
+        add({Observation::Kind::resize, date, path, static_cast<uint64_t>(status->st_size)});
+        add_range(path, date, 0, static_cast<uint64_t>(status->st_size));
+    }
+
+    void add_range(const std::string& path, uint64_t date, uint64_t offset, uint64_t length) {
+        constexpr uint64_t kFileBytesMax = uint64_t{4} << 20, kAllBytesMax = uint64_t{32} << 20;
+        uint64_t& copied = copied_bytes_[path];
+        if (copied > kFileBytesMax) return lose(path, date);
+        copied += length;
+        const bool fits = std::max(copied, offset) <= kFileBytesMax && size_ < kAllBytesMax;
+        if (const auto bytes = fits ? bytes_at(path, offset, length) : std::nullopt)
+            return add({Observation::Kind::write, date, path, offset, *bytes});
+        copied = UINT64_MAX;
+        lose(path, date);
+    }
+
+    // All that matters of such a file is whether it changes after the first event.
+    void lose(const std::string& path, uint64_t date) {
+        if (lost_.emplace(path, date != 0).second) add({Observation::Kind::lose, date, path});
+    }
+
+    const os::File file_;
+    uint64_t size_ = 0;
+    std::map<std::string, uint64_t> copied_bytes_;  // By path.
+    std::set<std::pair<std::string, bool>> lost_;
+};
+
+// Each event that the preloaded library writes is a step of the logical clocks.
+class WorkloadWatcher final : public traced::Observer {
+  public:
+    WorkloadWatcher(const std::string& file, const Notes& notes)
+        : notes_{std::filesystem::canonical(notes.prefix).native() + "/"}, observations_(notes) {
+        events_.root = crash::without_links(file);
+    }
+
+    bool has_seen_a_call() const { return first_process_ != 0; }
+
+  private:
+    enum class Target : uint8_t { other, recording, output, side_file };
+
+    Next begin(const FileCall& call) override {
+        if (first_process_ == 0) first_process_ = call.thread;
+        if (replies_.should_postpone(call)) return Next::postpone;
+        const Target target = target_of(call);
+        if (target == Target::other || target == Target::side_file)
+            if (replies_.begin(as_replies_see(call))) return Next::follow;
+        if (target == Target::other) return Next::ignore;
+        if (target == Target::side_file) observations_.before_change(call);
+        return call.forwards() ? Next::follow : Next::follow_alone;  // That may wait for its input.
+    }
+
+    void end(const FileCall& call, std::optional<int64_t> result) override {
+        const Target target = target_of(call);
+        if (target == Target::other) return replies_.end(call, result);
+        if (!result || *result < 0) return;
+        if (target == Target::recording) return add_event(call);
+        const auto length = static_cast<uint64_t>(*result);
+        const traced::Replies::Date date = replies_.date_output(call);
+        if (target == Target::side_file)
+            return observations_.after_change(call, date.calls, length);
+        observations_.add({.date = date.calls,
+                           .bytes = bytes_at(call.path, call.offset, length).value_or(""),
+                           .is_dated_back = date.calls < events_.calls.size()});
+        if (date.may_hide_early_reply) observations_.add({Observation::Kind::hidden_reply});
+    }
+
+    void output(std::string_view /*bytes*/) override {}
+    void before_signal(int signal) override {
+        if (signal != SIGCHLD && signal != SIGURG) replies_.note_signal();
+    }
+    void thread_ended(pid_t thread) override {
+        replies_.thread_ended(thread);
+        if (thread == first_process_) notes_.write(kStatusNote);
+    }
+
+    Target target_of(const FileCall& call) const {
+        if (call.verb == Verb::write && call.path == notes_.path_of(kRecordingNote))
+            return Target::recording;
+        if (call.verb == Verb::write && call.path == notes_.path_of(kOutputNote))
+            return Target::output;
+        const bool is_side_file = changes_regular_file(call) && call.path != events_.root &&
+                                  !call.path.starts_with(notes_.prefix) &&
+                                  !call.path.starts_with("/proc/") &&
+                                  !call.path.starts_with("/sys/");
+        return is_side_file ? Target::side_file : Target::other;
+    }
+
+    // A process that opens the file may learn of any store, like one that looks into a tested
+    // directory. The preloaded library opens it in every process, with these flags.
+    FileCall as_replies_see(FileCall call) const {
+        constexpr uint64_t kOwnFlags = O_NONBLOCK | O_CLOEXEC | O_NOCTTY;
+        if (call.verb == Verb::open && call.path == events_.root &&
+            (call.flags & kOwnFlags) != kOwnFlags)
+            call.path += "/content";
+        return call;
+    }
+
+    // An encoded event begins with its length and its kind.
+    void add_event(const FileCall& write) {
+        using Kind = crash::Event::Kind;
+        const auto kind =
+            os::File::open_quietly(write.path).read_value<Kind>(write.offset + sizeof(size_t));
+        if (kind == Kind::fence || kind == Kind::sync)
+            events_.syncs.emplace_back().time = traced::time_of(events_.calls.size());
+        events_.calls.emplace_back();
+        replies_.note_recorded(write.thread);
+    }
+
+    const Notes notes_;
+    ObservationWriter observations_;
+    traced::Recording events_{512};  // It has no sectors, and its calls are empty.
+    traced::Replies replies_{events_};
+    pid_t first_process_ = 0;
+};
+
+class LookWatcher final : public traced::Observer {
+  public:
+    std::string list() const {
+        std::string text;
+        for (const std::string& path : looked_at_)
+            if (!changed_.contains(path)) text.append(path).push_back('\0');
+        return text;
+    }
+
+  private:
+    Next begin(const FileCall& call) override {
+        if (changes_regular_file(call)) changed_.insert(call.path);
+        if (call.verb == Verb::open || call.verb == Verb::look)
+            looked_at_.insert(call.is("getdents64") ? call.path + "/" : call.path);
+        return Next::ignore;
+    }
+    void end(const FileCall& /*call*/, std::optional<int64_t> /*result*/) override {}
+    void output(std::string_view /*bytes*/) override {}
+
+    std::set<std::string> looked_at_, changed_;
+};
+
+// The parent limits the time.
+traced::Ending trace(const std::function<void()>& become, traced::Observer& observer,
+                     bool waits_for_descendants) {
+    ::prctl(PR_SET_PDEATHSIG, SIGKILL);
+    const auto body = [&](int) {
+        become();
+        return 127;
+    };
+    return traced::Tracer().run({.body = body,
+                                 .watched = "",
+                                 .filter = traced::Filter(traced::Traced::workload),
+                                 .time_max = std::chrono::milliseconds::max(),
+                                 .waits_for_descendants = waits_for_descendants,
+                                 .goes_on = [] { return true; }},
+                                observer);
+}
+
+}  // namespace
+
+void watch_workload(const std::function<void()>& become, const std::string& file,
+                    const Notes& notes) {
+    std::optional<WorkloadWatcher> watcher;
+    try {
+        const traced::Ending ending = trace(become, watcher.emplace(file, notes), true);
+        if (ending.kind == traced::Ending::Kind::exited) ::_exit(ending.number);
+        notes.write(kStatusNote, std::to_string(ending.number));
+    } catch (const Error& error) {
+        if (watcher && watcher->has_seen_a_call())
+            std::fprintf(stderr, "cinnabar: %s\n", error.message.c_str());
+        else
+            notes.write(kUntracedNote, error.message);
+    }
+    ::_exit(125);
+}
+
+void watch_looks(const std::function<void()>& become, const Notes& notes) {
+    LookWatcher watcher;
+    try {
+        trace(become, watcher, false);
+        notes.write(kLookedAtNote, watcher.list());
+    } catch (const Error& error) {
+        std::fprintf(stderr, "cinnabar: %s\n", error.message.c_str());
+    }
+    ::_exit(0);
+}
+
+}  // namespace cinnabar::tool
+
+#else
+
+namespace cinnabar::tool {
+
+void watch_workload(const std::function<void()>&, const std::string&, const Notes& notes) {
+    notes.write(kUntracedNote, "this program was built without libseccomp");
+    ::_exit(125);
+}
+
+void watch_looks(const std::function<void()>&, const Notes&) {
+    ::_exit(125);
+}
+
+}  // namespace cinnabar::tool
+
+#endif
