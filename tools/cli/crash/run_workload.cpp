@@ -137,8 +137,11 @@ Result<std::string> record(const Recorded& program) {
     Recorded preloaded = program, traced = program;
     preloaded.become = [&] { become_recorded(program, *preload); };
     traced.become = [&] { watch_workload(preloaded.become, program.file, program.notes); };
-    if (program.is_traced)
+    if (program.is_traced) {
         if (auto ending = run_to_end(traced); !program.notes.read(kUntracedNote)) return ending;
+        for (const char* note : {kObservationsNote, kStatusNote}) program.notes.take(note);
+        program.notes.write(kOutputNote);
+    }
     return run_to_end(preloaded);
 }
 

@@ -43,6 +43,19 @@ std::optional<std::string> bytes_at(const std::string& path, uint64_t offset, ui
     return bytes;
 }
 
+// A traced program cannot trace its children, and does not become the owner of its file.
+std::optional<std::string> untraceable_program_of(pid_t thread) {
+    static const std::set<std::string> tracers = {"gdb", "lldb-server", "ltrace", "rr", "strace"};
+    std::error_code ignored;
+    const auto program =
+        std::filesystem::read_symlink("/proc/" + std::to_string(thread) + "/exe", ignored);
+    const auto status = os::status_of(program);
+    const bool changes_user =
+        status && (status->st_mode & S_ISUID) != 0 && status->st_uid != ::geteuid();
+    if (changes_user || tracers.contains(program.filename())) return program.string();
+    return std::nullopt;
+}
+
 // Writes the observations as they are made, so that they outlast a kill.
 class ObservationWriter {
   public:
@@ -107,13 +120,14 @@ class WorkloadWatcher final : public traced::Observer {
         events_.root = crash::without_links(file);
     }
 
-    bool has_seen_a_call() const { return first_process_ != 0; }
+    bool should_run_untraced() const { return first_process_ == 0 || is_untraceable_; }
 
   private:
     enum class Target : uint8_t { other, recording, output, side_file };
 
     Next begin(const FileCall& call) override {
         if (first_process_ == 0) first_process_ = call.thread;
+        if (call.verb == Verb::open && events_.calls.empty()) give_up_if_untraceable(call.thread);
         if (replies_.should_postpone(call)) return Next::postpone;
         const Target target = target_of(call);
         if (target == Target::other || target == Target::side_file)
@@ -145,6 +159,13 @@ class WorkloadWatcher final : public traced::Observer {
     void thread_ended(pid_t thread) override {
         replies_.thread_ended(thread);
         if (thread == first_process_) notes_.write(kStatusNote);
+    }
+
+    void give_up_if_untraceable(pid_t thread) {
+        const auto program = untraceable_program_of(thread);
+        if (!program) return;
+        is_untraceable_ = true;
+        throw_error(Errc::io, *program + " cannot be traced, so the workload was started again");
     }
 
     Target target_of(const FileCall& call) const {
@@ -185,6 +206,7 @@ class WorkloadWatcher final : public traced::Observer {
     traced::Recording events_{512};  // It has no sectors, and its calls are empty.
     traced::Replies replies_{events_};
     pid_t first_process_ = 0;
+    bool is_untraceable_ = false;
 };
 
 class LookWatcher final : public traced::Observer {
@@ -236,7 +258,7 @@ void watch_workload(const std::function<void()>& become, const std::string& file
         if (ending.kind == traced::Ending::Kind::exited) ::_exit(ending.number);
         notes.write(kStatusNote, std::to_string(ending.number));
     } catch (const Error& error) {
-        if (watcher && watcher->has_seen_a_call())
+        if (watcher && !watcher->should_run_untraced())
             std::fprintf(stderr, "cinnabar: %s\n", error.message.c_str());
         else
             notes.write(kUntracedNote, error.message);
