@@ -56,6 +56,9 @@ TEST_P(PathOnTmpfs, ADiskKeepsLittleHeapAndAnyThreadChangesItsTables) {
 }
 
 TEST_P(PathOnTmpfs, AChangeOfTablesThatLacksADescriptorCanBeRepeated) {
+#ifdef __SANITIZE_ADDRESS__
+    GTEST_SKIP() << "UndefinedBehaviorSanitizer needs a pipe to check a virtual call";
+#endif
     expect_ends_well([&] {
         Log log = open();
         rlimit usual = {};
