@@ -124,7 +124,7 @@ Result<void> Pool::Impl::close() {
     watch.reset();
     growth.reset();
     if (!is_owner() || !sound || has_failed_change) {
-        mapping->abandon();
+        mapping->abandon(!is_owner());
         return done;
     }
     auto closed = mapping->close();
@@ -254,7 +254,8 @@ Result<void> Pool::Impl::write(Write how, const void* place, Bytes value) {
     const uint64_t offset = space.offset_of(place);
     auto done = std::invoke(how, *pool, offset, value);
     if (done) return mirror ? mirror->write(offset, value) : done;
-    has_failed_change = pool->has_failed_write();
+    has_failed_change = true;
+    done.error().message += "; close the log, and open it again when the device works";
     return done;
 }
 

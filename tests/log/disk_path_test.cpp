@@ -2,7 +2,6 @@
 #include "disk_path.hpp"
 
 #include <malloc.h>
-#include <sys/file.h>
 #include <sys/resource.h>
 
 #include "fixture.hpp"
@@ -50,12 +49,12 @@ TEST_P(PathOnTmpfs, ADiskKeepsLittleHeapAndAnyThreadChangesItsTables) {
     Log log = open();
     for (int i = 0; i < 5; ++i)
         std::jthread([&] { must(log.add_stream(std::to_string(i), Writers::one)); }).join();
-    EXPECT_TRUE(!GetParam().takes_disk_path || ::mallinfo2().uordblks < before + kMegabyte);
+    EXPECT_TRUE(!GetParam().takes_disk_path || ::mallinfo2().uordblks < before + 4 * kMegabyte);
     must(log.close());
     EXPECT_EQ(open().streams().size(), 5U);
 }
 
-TEST_P(PathOnTmpfs, AChangeOfTablesThatLacksADescriptorCanBeRepeated) {
+TEST_P(PathOnTmpfs, AChangeOfTablesOpensNoFile) {
 #ifdef __SANITIZE_ADDRESS__
     GTEST_SKIP() << "UndefinedBehaviorSanitizer needs a pipe to check a virtual call";
 #endif
@@ -65,28 +64,22 @@ TEST_P(PathOnTmpfs, AChangeOfTablesThatLacksADescriptorCanBeRepeated) {
         ::getrlimit(RLIMIT_NOFILE, &usual);
         const rlimit none{0, usual.rlim_max};
         ::setrlimit(RLIMIT_NOFILE, &none);
-        const auto refused = log.add_stream("first", Writers::one);
+        const auto added = log.add_stream("first", Writers::one);
         ::setrlimit(RLIMIT_NOFILE, &usual);
-        EXPECT_TRUE(GetParam().takes_disk_path ? code_of(refused) == Errc::no_resource
-                                               : refused.has_value());
+        EXPECT_TRUE(added.has_value());
         must(must(log.add_stream("second", Writers::one)).append(pattern(1, 100)));
         must(log.close());
     });
 }
 
-// A child of posix_spawn does that if it has inherited libpmemobj's descriptor.
-TEST_P(PathOnTmpfs, TablesChangeWhileAnotherDescriptorLocksTheWorkingCopy) {
-    Log log = open();
-    os::File inherited;
-    for (const auto& descriptor : std::filesystem::directory_iterator("/proc/self/fd"))
-        if (std::filesystem::read_symlink(descriptor) == "/memfd:cinnabar (deleted)") {
-            inherited = must(os::File::open(descriptor));
-            break;
-        }
-    ASSERT_EQ(::flock(inherited.descriptor(), LOCK_EX) == 0, GetParam().takes_disk_path);
-    for (const char* name : {"first", "second"}) must(log.add_stream(name, Writers::one));
-    must(log.close());
-    EXPECT_EQ(open().streams().size(), 2U);
+TEST_P(PathOnTmpfs, TablesChangeAfterChroot) {
+    if (::chroot("/") != 0) GTEST_SKIP() << "this process may not call chroot";
+    expect_ends_well([&] {
+        Log log = open();
+        ASSERT_EQ(::chroot((folder_ / ".").c_str()), 0);
+        must(must(log.add_stream("first", Writers::one)).append(pattern(1, 100)));
+    });
+    EXPECT_EQ(open().streams().size(), 1U);
 }
 
 TEST_P(PathOnTmpfs, OnlyADiskIsReloaded) {

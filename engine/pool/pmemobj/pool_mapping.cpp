@@ -79,18 +79,18 @@ Result<std::unique_ptr<PoolMapping>> PoolMapping::open(PoolLock& lock, const Pro
         done = mapping->map_privately(probed.catalogue_offset);
     else if (mapping->copy_)
         done = mapping->copy_->write_open(mapping->pmemobj_);
-    if (mapping->copy_ && mapping->pmemobj_base() != nullptr) mapping->pmemobj_.close();
     if (!done) {
-        mapping->abandon();
+        mapping->abandon(false);
         return fail(std::move(done.error()));
     }
     lock.replace_in_children(mapping->base(), mapping->bytes_);
     if (!mapping->own_)
         mapping->known_.know(lock.file().path(), mapping->base(), mapping->bytes_);
     else if (mapping->pmemobj_base() != nullptr)
-        mapping->cleanup_.emplace([base = mapping->pmemobj_base(), bytes = mapping->bytes_] {
-            os::revoke_mapping(base, bytes);
-        });
+        mapping->cleanup_.emplace(
+            [base = mapping->pmemobj_base(), bytes = mapping->pmemobj_bytes()] {
+                os::revoke_mapping(base, bytes);
+            });
     return mapping;
 }
 
@@ -109,7 +109,7 @@ Result<void> PoolMapping::map_for_log() {
 
 Result<void> PoolMapping::open_pmemobj(const OpenOptions& options) {
     const os::File file = lock_.file();
-    if (!has_memory_for_pool(copy_ ? copy_->bytes() : bytes_))
+    if (!has_memory_for_pool(pmemobj_bytes()))
         return fail(os::system_error(ENOMEM, "open " + quoted(file.path())));
     if (!copy_) lock_.hand_over_flock();
     auto opened = try_open();
@@ -165,35 +165,21 @@ std::unique_ptr<os::AbortNotice> PoolMapping::notice() const {
 }
 
 Result<void> PoolMapping::store(uint64_t offset, Bytes value) {
-    if (copy_) return noting_failure(lock_.locked_file().write_through(offset, value));
+    if (copy_) return lock_.locked_file().write_through(offset, value);
     const auto last_words = notice();
     pmemobj_.memcpy_persist(pmemobj_base() + offset, value.data(), value.size());
     return {};
 }
 
-Result<void> PoolMapping::noting_failure(Result<void> written) {
-    if (written) return written;
-    has_failed_write_ = true;
-    written.error().message += "; close the log, and open it again when the device works";
-    return written;
-}
-
 Result<void> PoolMapping::change(uint64_t offset, Bytes value) {
-    const std::string doing = "change the tables of " + quoted(mapped_file_.path());
-    if (copy_ && !has_memory_for_pool(copy_->bytes())) return fail(os::system_error(ENOMEM, doing));
     try {
-        if (copy_) return noting_failure(copy_->change(offset, value));
+        if (copy_) return copy_->change(pmemobj_, offset, value);
         const auto last_words = notice();
         pmemobj_.copy_atomically(pmemobj_base() + offset, value);
         return {};
-    } catch (const PoolRefused& error) {
-        if (error.number() != ENOENT) return fail(os::system_error(error.number(), doing));
-        return fail(
-            Errc::no_resource,
-            "cannot " + doing +
-                ": /proc has gone since the pool was opened; mount it, or open the pool again");
     } catch (const std::exception& error) {
-        return noting_failure(fail(Errc::io, "cannot " + doing + ": " + error.what()));
+        return fail(Errc::io, "cannot change the tables of " + quoted(mapped_file_.path()) + ": " +
+                                  error.what());
     }
 }
 
@@ -201,19 +187,22 @@ Result<void> PoolMapping::close() {
     known_.forget();
     cleanup_.reset();
     own_.reset();
-    if (copy_ && !read_only_) return copy_->write_close();
     if (pmemobj_base() == nullptr) return {};
     const os::FileAtHand at_hand(mapped_file_.path());
     const auto last_words = notice();
     pmemobj_.close();
-    return {};
+    return copy_ && !read_only_ ? copy_->write_close() : Result<void>();
 }
 
-void PoolMapping::abandon() {
+void PoolMapping::abandon(bool is_in_child) {
     known_.forget();
     cleanup_.reset();
     own_.reset();
-    if (pmemobj_base() != nullptr) os::revoke_mapping(pmemobj_base(), bytes_);
+    if (pmemobj_base() == nullptr) return;
+    if (copy_ && !is_in_child)
+        pmemobj_.close();
+    else
+        os::revoke_mapping(pmemobj_base(), pmemobj_bytes());
 }
 
 }  // namespace cinnabar::pool

@@ -46,23 +46,21 @@ class PoolMapping {
     bool had_unsafe_shutdown() const { return had_unsafe_shutdown_; }
 
     // These two change the catalogue of a pool that is open for writing, durably. A crash may tear
-    // the first, and the second is atomic.
-    // Errors: io, disk_full, no_memory, no_resource.
+    // the first, and the second is atomic. After an error the mapping must be abandoned.
+    // Errors: io, disk_full.
     Result<void> store(uint64_t offset, Bytes value);
     Result<void> change(uint64_t offset, Bytes value);
-    // If so, the mapping must be abandoned. After other errors nothing has changed.
-    bool has_failed_write() const { return has_failed_write_; }
 
     // Errors: io, disk_full. The mapping is gone in any case.
     Result<void> close();
     // Gives the mapping up without any access to the file. libpmemobj keeps pointers in what it has
     // mapped, and must not follow them in a forked child or after the file was overwritten.
-    void abandon();
+    void abandon(bool is_in_child);
 
   private:
     PoolMapping(PoolLock& lock, const Probed& probed, bool read_only);
     std::byte* pmemobj_base() const { return reinterpret_cast<std::byte*>(pmemobj_.handle()); }
-    Result<void> noting_failure(Result<void> written);
+    uint64_t pmemobj_bytes() const { return copy_ ? copy_->bytes() : bytes_; }
     std::unique_ptr<os::AbortNotice> notice() const;
     Result<void> map_for_log();
     Result<void> open_pmemobj(const OpenOptions& options);
@@ -75,12 +73,11 @@ class PoolMapping {
     const bool can_sync_fail_;
     os::File mapped_file_;
     std::optional<WorkingCopy> copy_;
-    ObjectPool pmemobj_;  // It stays open only in place, unless libpmemobj has refused.
+    ObjectPool pmemobj_;  // It is not open if libpmemobj has refused a read-only open.
     std::unique_ptr<os::Mapping> own_;
     os::KnownMapping known_;  // These two are about libpmemobj's mapping.
     std::optional<os::ForkCleanup> cleanup_;
     bool had_unsafe_shutdown_ = false;
-    bool has_failed_write_ = false;
 };
 
 }  // namespace cinnabar::pool

@@ -5,10 +5,8 @@
 
 #include "base/check.hpp"
 #include "base/system_page.hpp"
-#include "os/fork_cleanup.hpp"
 #include "pool/catalogue/find_catalogue.hpp"
 #include "pool/pmemobj/probe.hpp"
-#include "pool/pmemobj/setting.hpp"
 
 namespace cinnabar::pool {
 
@@ -120,59 +118,29 @@ Result<void> WorkingCopy::write_open(const ObjectPool& opened) {
                                  {kHeapBytesOffset, sizeof(uint64_t)}})
         std::memcpy(&head.at(own.offset_bytes), &head_.at(own.offset_bytes), own.length_bytes);
     if (auto done = pool_.write_through(0, head); !done) return done;
-    const std::vector<uint64_t> rolled_back = changed_lanes(opened);
+    const std::vector<uint64_t> rolled_back = take_changed_lanes(opened);
     if (rolled_back.empty()) return {};
-    Result<void> done = write_from_copy({catalogue_offset_, sizeof(format::Catalogue)});
-    for (const uint64_t offset : rolled_back)
-        if (done) done = write_from_copy({offset, kLaneBytes});
-    return done;
-}
-
-// libpmemobj locks the copy through a descriptor that survives exec. A child that was spawned at
-// that moment keeps the lock, so the copy then moves to a new file. The catalogue is not needed.
-ObjectPool WorkingCopy::reopen() {
-    constexpr int kAttemptsMax = 100;
-    for (int attempt = 1;; ++attempt) {
-        try {
-            return ObjectPool::open(path());
-        } catch (const PoolRefused& refusal) {
-            if (refusal.number() != EAGAIN || attempt == kAttemptsMax) throw;
-        }
-        const auto fresh = os::File::in_memory(bytes_);
-        if (!fresh) throw PoolRefused(errno, "no file in memory");
-        for (const ByteRange& range : {ByteRange{0, kLanesOffset + undo_heads_.size() * kLaneBytes},
-                                       {heap_offset(), kHeapHeaderBytes}}) {
-            std::vector<std::byte> bytes(range.length_bytes);
-            if (!copy_.read(range.offset_bytes, bytes) || !fresh->write(range.offset_bytes, bytes))
-                throw PoolRefused(ENOMEM, "no memory for a file");
-        }
-        copy_ = *fresh;
-    }
+    return write_from_copy({catalogue_offset_, sizeof(format::Catalogue)}).and_then([&] {
+        return write_lanes(rolled_back);
+    });
 }
 
 // The three writes are the undo log with the old bytes, the new bytes, and the emptied undo log.
-Result<void> WorkingCopy::change(uint64_t offset, Bytes value) {
+Result<void> WorkingCopy::change(ObjectPool& opened, uint64_t offset, Bytes value) {
     CNB_CHECK(offset >= catalogue_offset_ &&
               offset + value.size() <= catalogue_offset_ + sizeof(format::Catalogue));
-    std::vector<std::byte> old(value.size());
-    if (auto count = pool_.read(offset, old); !count) return fail(std::move(count.error()));
-    std::array<std::byte, kLaneBytes> saved = {}, emptied = {};
-    {
-        const os::ForkBarrier barrier;
-        const Setting is_shared("copy_on_write.at_open", false);
-        ObjectPool opened = reopen();
-        const std::unique_ptr<ObjectPool, void (*)(ObjectPool*)> closer(
-            &opened, [](ObjectPool* pool) { pool->close(); });
-        auto* const base = reinterpret_cast<std::byte*>(opened.handle());
-        std::ranges::copy(old, base + offset);
-        opened.copy_atomically(base + offset, value,
-                               [&] { std::memcpy(saved.data(), base + kLanesOffset, kLaneBytes); });
-        std::memcpy(emptied.data(), base + kLanesOffset, kLaneBytes);
-    }
-    CNB_CHECK(saved != emptied, {"lanes", undo_heads_.size()});
-    return pool_.write_through(kLanesOffset, saved)
-        .and_then([&] { return pool_.write_through(offset, value); })
-        .and_then([&] { return pool_.write_through(kLanesOffset, emptied); });
+    std::byte* const place = reinterpret_cast<std::byte*>(opened.handle()) + offset;
+    if (auto count = pool_.read(offset, {place, value.size()}); !count)
+        return fail(std::move(count.error()));
+    const auto write_undo_log = [&] {
+        const std::vector<uint64_t> changed = take_changed_lanes(opened);
+        CNB_CHECK(changed.size() == 1, {"lanes", changed.size()});
+        return write_lanes(changed);
+    };
+    Result<void> done;
+    opened.copy_atomically(place, value, [&] { done = write_undo_log(); });
+    return done.and_then([&] { return pool_.write_through(offset, value); })
+        .and_then(write_undo_log);
 }
 
 Result<void> WorkingCopy::write_close() const {
@@ -187,16 +155,23 @@ Result<void> WorkingCopy::write_from_copy(ByteRange range) const {
 }
 
 // Returns their offsets.
-std::vector<uint64_t> WorkingCopy::changed_lanes(const ObjectPool& opened) const {
+std::vector<uint64_t> WorkingCopy::take_changed_lanes(const ObjectPool& opened) {
     std::vector<uint64_t> changed;
     for (uint64_t lane = 0; lane < undo_heads_.size(); ++lane) {
         const uint64_t offset = kLanesOffset + lane * kLaneBytes;
         const auto* const head =
             reinterpret_cast<const std::byte*>(opened.handle()) + offset + kUndoLogOffset;
-        if (std::memcmp(undo_heads_[lane].data(), head, kUndoHeadBytes) != 0)
-            changed.push_back(offset);
+        if (std::memcmp(undo_heads_[lane].data(), head, kUndoHeadBytes) == 0) continue;
+        std::memcpy(undo_heads_[lane].data(), head, kUndoHeadBytes);
+        changed.push_back(offset);
     }
     return changed;
+}
+
+Result<void> WorkingCopy::write_lanes(const std::vector<uint64_t>& offsets) const {
+    for (const uint64_t offset : offsets)
+        if (auto done = write_from_copy({offset, kLaneBytes}); !done) return done;
+    return {};
 }
 
 }  // namespace cinnabar::pool

@@ -6,10 +6,9 @@
 // in which libpmemobj would have, and returns the errors. The file gets the same bytes either way.
 //
 // The copy has a short heap that was never used, because nothing is allocated after creation.
-// libpmemobj takes megabytes of memory, most of them for its lanes. So it has the copy open only
-// during the pool's open and during a change, and the copy ends with the last lane that has an
-// entry. The first transaction after an open takes lane 0. A thread remembers its lane by the
-// pool's id, so the copy has an id of its own.
+// libpmemobj takes most of its memory for lanes, so the copy ends with the last lane that has an
+// entry. A thread remembers its lane by the pool's id, so the copy has an id of its own. The copy
+// stays open: libpmemobj opens only paths, and the process may lose /proc, as by chroot.
 //
 // One thread at a time. Each write is durable at return. After an error the copy and the file may
 // differ, and nothing more may be written.
@@ -38,9 +37,8 @@ class WorkingCopy {
 
     // Writes the new run id, and the rollback of an interrupted transaction.
     Result<void> write_open(const ObjectPool& opened);
-    // Changes bytes of the catalogue in a transaction. The copy is not open. It throws what
-    // ObjectPool throws, and has written nothing then.
-    Result<void> change(uint64_t offset, Bytes value);
+    // Changes bytes of the catalogue in a transaction. It throws what copy_atomically throws.
+    Result<void> change(ObjectPool& opened, uint64_t offset, Bytes value);
     // libpmemobj has closed the copy.
     Result<void> write_close() const;
 
@@ -54,16 +52,15 @@ class WorkingCopy {
     Result<void> write_from_copy(ByteRange range) const;
     Result<void> load_lanes();
     uint64_t heap_offset() const;
-    ObjectPool reopen();
-    std::vector<uint64_t> changed_lanes(const ObjectPool& opened) const;
+    std::vector<uint64_t> take_changed_lanes(const ObjectPool& opened);
+    Result<void> write_lanes(const std::vector<uint64_t>& offsets) const;
 
     os::File pool_;
     os::File copy_;
     uint64_t bytes_;
     uint64_t catalogue_offset_;
-    // These two are as load() has found them in the file.
-    std::vector<std::byte> head_;       // It ends before the lanes.
-    std::vector<UndoHead> undo_heads_;  // For each lane of the copy.
+    std::vector<std::byte> head_;       // What load() has found before the lanes.
+    std::vector<UndoHead> undo_heads_;  // For each lane of the copy, as the file has them.
 };
 
 }  // namespace cinnabar::pool
