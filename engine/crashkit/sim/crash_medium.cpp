@@ -39,6 +39,10 @@ CrashMedium::CrashMedium(std::span<std::byte> live, const CrashMedium& killed)
     kill();
 }
 
+size_t CrashMedium::calling_thread() const {
+    return recorded_thread_ ? *recorded_thread_ : current_thread();
+}
+
 // Whoever stores here from now on knows nothing of what went before.
 void CrashMedium::forget_process() {
     sealed_.clear();
@@ -123,7 +127,7 @@ void CrashMedium::store_words(Site site, Unit::Kind kind, std::byte* to, const s
         Unit unit;
         unit.kind = kind;
         unit.site = site;
-        unit.thread = current_thread();
+        unit.thread = calling_thread();
         unit.sequence = sequence_++;
         unit.call = call;
         for (; at < end; at += 8) {
@@ -193,6 +197,10 @@ void CrashMedium::copy_nt(Site site, std::byte* to, const std::byte* from, size_
     store_words(site, Unit::Kind::non_temporal, to, from, length);
 }
 
+void CrashMedium::copy_whole(Site site, std::byte* to, const std::byte* from, size_t length) {
+    store_words(site, Unit::Kind::word, to, from, length);
+}
+
 void CrashMedium::copy_some(std::byte* to, Bytes from, const std::vector<bool>& words) {
     CNB_CHECK(words.size() * 8 == from.size(), {"words", words.size()}, {"bytes", from.size()});
     store_words(Site::none, Unit::Kind::bag, to, from.data(), from.size(), &words);
@@ -237,12 +245,24 @@ void CrashMedium::flush(Site site, const std::byte* from, size_t length) {
     if (domain_ == Domain::byte) return;
     bool idle = true;
     for (auto at = pending_.lower_bound(first); at != pending_.end() && at->first <= last; ++at) {
-        idle = idle && at->second.unflushed(current_thread()) == nullptr;
-        at->second.flushed[current_thread()] = at->second.units.size();
+        idle = idle && at->second.unflushed(calling_thread()) == nullptr;
+        at->second.flushed[calling_thread()] = at->second.units.size();
     }
     if (idle) note_idle(counts_.idle_flushes, site, "flush", is_first);
     if (trace_ != nullptr) tell(Trace::Kind::flush, site, from, length);
     repeat(site, [&] { flush(site, from, length); });
+}
+
+void CrashMedium::flush_in_order(Site site, const std::byte* at) {
+    constexpr size_t kNoThread = SIZE_MAX;
+    CNB_CHECK(domain_ == Domain::cache_line);
+    ++counts_.flushes;
+    ++counts_.fences;
+    const auto line = pending_.find(lines_of(at, 1).first);
+    if (line == pending_.end()) return note_idle(counts_.idle_flushes, site, "flush", false);
+    crash_point(site);
+    settle(line->second, line->second.units.size(), kNoThread);
+    if (line->second.units.empty()) pending_.erase(line);
 }
 
 CrashMedium::Lines CrashMedium::lines_of(const std::byte* from, size_t length) const {
@@ -347,7 +367,7 @@ void CrashMedium::fence(Site site) {
     ++counts_.fences;
     crash_point(site);
     if (is_dropped(site)) return;
-    const size_t thread = current_thread();
+    const size_t thread = calling_thread();
     if (!has_on_its_way(thread)) note_idle(counts_.idle_fences, site, "fence", asked_for_more_);
     asked_for_more_ = false;
     for (auto at = pending_.begin(); at != pending_.end();) {
@@ -355,7 +375,10 @@ void CrashMedium::fence(Site site) {
         const auto flushed = pending.flushed.find(thread);
         size_t units = flushed == pending.flushed.end() ? 0 : flushed->second;
         if (domain_ == Domain::byte) units = pending.units.size();
-        settle(pending, units, thread);
+        const bool has_non_temporal =
+            std::ranges::count(pending.units, Unit::Kind::non_temporal, &Unit::kind) != 0;
+        if (units != 0 || flushed != pending.flushed.end() || has_non_temporal)
+            settle(pending, units, thread);
         at = pending.units.empty() ? pending_.erase(at) : std::next(at);
     }
     if (trace_ != nullptr) tell(Trace::Kind::fence, site, nullptr, 0);
@@ -380,7 +403,7 @@ Result<void> CrashMedium::sync(Site site, const std::byte* from, size_t length) 
     while (at != pending_.end() && at->first <= last) {
         PendingLine& pending = at->second;
         if (!failed_pages_.contains(page_of(at->first)))
-            settle(pending, pending.units.size(), current_thread());
+            settle(pending, pending.units.size(), calling_thread());
         at = pending.units.empty() ? pending_.erase(at) : std::next(at);
     }
     if (trace_ != nullptr) tell(Trace::Kind::sync, site, nullptr, 0);

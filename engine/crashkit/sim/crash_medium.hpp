@@ -70,6 +70,12 @@ class CrashMedium {
     // ... and a copy of which these words (of 8 bytes, in order) alone were made: a kill cut it
     // short. What is there is a bag, whichever way it was stored.
     void copy_some(std::byte* to, Bytes from, const std::vector<bool>& words);
+    // One instruction stores these words of a line, and a crash does not tear them.
+    void copy_whole(Site site, std::byte* to, const std::byte* from, size_t length);
+    // clflush: a crash point, after which the line's cached stores are durable without a fence.
+    void flush_in_order(Site site, const std::byte* at);
+    // For a recording: the following calls are this thread's, whichever thread plays them.
+    void act_as(size_t thread) { recorded_thread_ = thread; }
 
     // --- crashing -------------------------------------------------------------------------------
     // What the live memory holds now was there, durable, before the test began.
@@ -149,6 +155,7 @@ class CrashMedium {
     uint64_t visit_images(const std::function<bool(std::span<const std::byte>)>& visit) const;
 
   private:
+    size_t calling_thread() const;
     bool is_dropped(Site site) const { return dropped_ && *dropped_ == site; }
     void store_words(Site site, Unit::Kind kind, std::byte* to, const std::byte* from,
                      size_t length, const std::vector<bool>* words = nullptr);
@@ -182,6 +189,7 @@ class CrashMedium {
     std::optional<Site> swapped_;
     std::optional<Site> doubled_;
     std::optional<Site> forced_;
+    std::optional<size_t> recorded_thread_;
     Trace* trace_ = nullptr;
     inline static Mutant switched_on_ = Mutant::none;
     bool fail_sync_ = false;
