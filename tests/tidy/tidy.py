@@ -18,9 +18,12 @@ HEADERLESS = {"LICENSE", ".clang-format", ".clang-tidy", ".editorconfig", ".giti
 # What only some folders may write: (pattern, folders, why). Tests of a room may do as the room.
 ONLY_IN = (
     (r"\b_mm\d*_(stream|sfence|clwb|clflush)\w*|\b__builtin_ia32_(?!pause\b|rdtsc)\w*"
-     r"|\basm\b", ("engine/medium", "engine/verify/log", "bench", "tests"),
+     r"|\basm\b(?!/)", ("engine/medium", "engine/verify/log", "bench", "tests",
+                   "bindings/examples/sorted_node.c",
+                   "tools/cli/preload/instructions/registers.cpp"),
      "stores, flushes and fences by instruction belong to engine/medium"),
-    (r"\b_mm\d*_(?!pause\b)\w+", ("engine/base", "engine/medium", "bench", "tests"),
+    (r"\b_mm\d*_(?!pause\b)\w+", ("engine/base", "engine/medium", "bench", "tests",
+                                 "bindings/examples/sorted_node.c"),
      "vector code belongs to engine/base (sums) and engine/medium"),
     (r"\bpmem_\w+\s*\(|<libpmem\.h>", ("engine/medium", "engine/crashkit/crash", "bench", "tests",
                                             "bindings/examples/queue.c",

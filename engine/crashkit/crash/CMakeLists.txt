@@ -1,6 +1,7 @@
 # The kit with which others crash-test their own structures; for tests alone, as the simulator is.
 cinnabar_room(crash
-    SOURCES code_place.cpp desk.cpp events.cpp file_before.cpp findings.cpp history.cpp junit.cpp
+    SOURCES code_place.cpp desk.cpp events.cpp file_before.cpp findings.cpp flush_history.cpp
+            history.cpp junit.cpp
             mapped_execution.cpp mapped_explainer.cpp mapped_judge.cpp mapped_model.cpp
             mapped_replay.cpp no_exit.cpp recorder.cpp recovered_image.cpp region.cpp report.cpp
             run.cpp search.cpp source_line.cpp worker.cpp worker_image.cpp workers.cpp
@@ -18,7 +19,8 @@ endif()
 
 # The interposer: libpmem's functions, for code of others in one program with its test. Whoever
 # calls crash::run_file links it, before or behind libpmem.
-add_library(cinnabar_crash_interposer STATIC foreign.cpp interpose.cpp run_file.cpp)
+add_library(cinnabar_crash_interposer STATIC call_places.cpp candidate_files.cpp foreign.cpp
+            interpose.cpp process_mappings.cpp recording_lock.cpp run_file.cpp)
 add_library(cinnabar::crash_interposer ALIAS cinnabar_crash_interposer)
 set_target_properties(cinnabar_crash_interposer PROPERTIES EXPORT_NAME crash_interposer
                       POSITION_INDEPENDENT_CODE ON)

@@ -9,7 +9,7 @@ void each_field(Event::Range& value, auto& each) {
 }
 void each_field(Event& value, auto& each) {
     each(value.kind, value.text, value.number, value.ranges, value.bytes, value.sector_bytes,
-         value.unadded_words, value.domain, value.build);
+         value.unadded_words, value.domain, value.build, value.thread, value.is_instruction);
 }
 
 std::string encoded(const Event& event) {
@@ -20,7 +20,7 @@ void play_recording(std::istream& recording, const Sink& sink) {
     std::string bytes;
     const auto read = [&](uint64_t length) {
         bytes.resize(length);
-        return !recording.read(bytes.data(), std::ssize(bytes)).fail();
+        return length > 0 && !recording.read(bytes.data(), std::ssize(bytes)).fail();
     };
     while (read(sizeof(size_t)) && read(FieldReader{bytes}.next<size_t>()))
         sink(FieldReader{bytes}.next<Event>());

@@ -19,7 +19,7 @@ struct Event {
         attach,   // the size; the remark on a program that forces nothing
         content,  // Each initial page that is not zero has one.
         store,    // the sim::Unit::Kind
-        flush,
+        flush,    // 1 for clflush, which needs no fence
         fence,
         sync,
         begin,
@@ -43,6 +43,12 @@ struct Event {
     std::vector<uint64_t> unadded_words = {};  // of a store, as in transactions.hpp
     Domain domain = Domain::cache_line;        // of `attach`
     uint32_t build = 0;                        // likewise, for replay tokens
+    uint32_t thread = 0;
+    bool is_instruction = false;  // of a store: one instruction of the program has made it
+
+    bool makes_durable() const {
+        return kind == Kind::fence || kind == Kind::sync || (kind == Kind::flush && number == 1);
+    }
 };
 
 using Sink = std::function<void(const Event&)>;
@@ -52,7 +58,7 @@ using Play = std::function<Result<void>(const Sink&)>;
 
 // A recording is a sequence of these.
 std::string encoded(const Event& event);
-// An incomplete last event is ignored.
+// An incomplete last event is ignored, and so are zeros at the end.
 void play_recording(std::istream& recording, const Sink& sink);
 
 }  // namespace cinnabar::crash

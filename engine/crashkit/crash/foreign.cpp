@@ -1,6 +1,5 @@
 #include "crashkit/crash/foreign.hpp"
 
-#include <execinfo.h>
 #include <fcntl.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
@@ -8,16 +7,10 @@
 
 #include <algorithm>
 #include <chrono>
-#include <cinttypes>
 #include <csignal>
-#include <cstdio>
 #include <cstring>
-#include <filesystem>
-#include <fstream>
 
-#include "crashkit/crash/code_place.hpp"
 #include "crashkit/crash/file_before.hpp"
-#include "crashkit/explain/image_file.hpp"
 #include "format/layout.hpp"
 
 namespace cinnabar::crash {
@@ -43,167 +36,37 @@ class WithoutSignals {
     sigset_t before_ = {};
 };
 
-// The caller, and where that is a library of PMDK's, who called it.
-std::string text_of(std::vector<void*>::const_iterator frame,
-                    std::vector<void*>::const_iterator end) {
-    std::string text;
-    for (; frame != end; ++frame) {
-        const CodePlace one = code_place(*frame);
-        if (one.object.starts_with("libcinnabar_crash_preload")) continue;  // a wrapper
-        const bool library = one.object.starts_with("libpmem");
-        const std::string name = one.function.empty() || !one.source.empty()
-                                     ? one.text()
-                                     : one.object + " (" + one.function + ")";
-        if (text.empty() || !library) text += (text.empty() ? " by " : ", for ") + name;
-        if (!library) break;
-    }
-    return text;
-}
-
 }  // namespace
 
-Foreign::Foreign(const std::string& path, Recorder& recorder)
-    : given_path_(path), recorder_(recorder) {
-    std::error_code ignored, nameless;
-    path_ = without_links(path);
-    is_folder_ = std::filesystem::is_directory(path_, ignored);
-    // A file in memory, by its number: what the map of the process calls it leads nowhere.
-    const auto link = std::filesystem::read_symlink(path, nameless);
-    if (!nameless && link.native().starts_with("/memfd:")) {
-        path_ = link;
-        number_path_ = path;
-    }
-    if (std::filesystem::is_regular_file(openable(path_), ignored)) {
-        before_ = explain::read_file(os::File::open_quietly(openable(path_)));
-        (void)::stat(openable(path_).c_str(), &status_before_);
-    }
-    note_mapped_before();
-    if (!is_folder_) return;
-    // What nobody may look into is nothing that the workload maps.
-    using Walk = std::filesystem::recursive_directory_iterator;
-    constexpr auto skip = std::filesystem::directory_options::skip_permission_denied;
-    for (Walk at(path_, skip, ignored); !ignored && at != Walk(); at.increment(ignored))
-        were_there_.insert(at->path().string());
+Foreign::Foreign(const std::string& path, Recorder& recorder, StoreTracer* tracer)
+    : given_path_(path), candidates_(path), recorder_(recorder), tracer_(tracer) {
+    if (tracer != nullptr) recorder.follow_all_threads();
 }
 
-// In the child no other thread is there; where one of the parent's was at this, it knows nothing.
-Foreign::Foreign(const std::string& path, Recorder& recorder, const Foreign& of_parent)
-    : Foreign(path, recorder) {
-    if (!of_parent.noted_.try_lock()) return;
-    held_ = of_parent.held_;
-    first_mappings_ = of_parent.first_mappings_;
-    mapped_elsewhere_ = of_parent.mapped_elsewhere_;
-    mapped_elsewhere_next_ = of_parent.mapped_elsewhere_next_;
-    of_parent.noted_.unlock();
-}
-
-// By whoever runs the workload: what that stores there is not forced, also where it is mapped once
-// more.
-void Foreign::note_mapped_before() {
-    if (!before_) return;
-    each_shared_mapping(0, UINTPTR_MAX, [&](const Mapping& mapping) {
-        if (!mapping.is_writable || !is_named_ours(mapping)) return;
-        const FileNumber number(status_before_.st_dev, status_before_.st_ino);
-        held_[number] = before_;
-        first_mappings_[number] = mapping;
-    });
-}
-
-// Before anything is stored there. Once for each file, or what is stored and not forced counts as
-// durable where it is mapped a second time. Called amidst whatever maps: it closes nothing, which
-// would drop locks of the process, and takes no memory for files of others.
 void Foreign::note_mapping(int file, const void* at) {
-    static thread_local bool is_noting = false;
-    struct stat status = {};
-    if (is_noting || ::getpid() != process_ || found() || ::fstat(file, &status) != 0) return;
-    const std::lock_guard locked(noted_);
-    is_noting = true;
-    const FileNumber number(status.st_dev, status.st_ino);
-    if (!is_named_so(file)) {
-        mapped_elsewhere_[mapped_elsewhere_next_++ % mapped_elsewhere_.size()] = number;
-    } else if (!held_.contains(number)) {
-        const int flags = ::fcntl(file, F_GETFL);
-        ::fcntl(file, F_SETFL, flags & ~O_DIRECT);  // A direct read would need an aligned buffer.
-        try {
-            held_[number] = explain::read_file({file, {}});
-        } catch (const std::bad_alloc&) {
-            held_[number].reset();
-        }
-        ::fcntl(file, F_SETFL, flags);
-        if (const auto mapping = mapping_of(at)) first_mappings_[number] = *mapping;
-    }
-    is_noting = false;
-}
-
-bool Foreign::is_named_so(int file) const {
-    char link[48], name[4096];
-    std::snprintf(link, sizeof link, "/proc/thread-self/fd/%d", file);
-    const ssize_t length = ::readlink(link, name, sizeof name);
-    const std::string_view path(name, static_cast<size_t>(std::max<ssize_t>(length, 0)));
-    if (!is_folder_) return path == path_;
-    return path.starts_with(path_) && path.substr(path_.size()).starts_with('/');
-}
-
-// What it held when it was mapped first; of a mapping that was not seen, what it held before the
-// workload, or zeros where it is another file. Nothing: that is not known.
-std::optional<std::string> Foreign::held_at_first(const std::string& name) {
-    const std::lock_guard locked(noted_);
-    const FileNumber number(status_.st_dev, status_.st_ino);
-    if (const auto noted = held_.find(number); noted != held_.end()) {
-        if (!noted->second)
-            fail({Errc::io, "out of memory for the initial contents of '" + name + "'", {}, {}});
-        return std::move(noted->second);  // it is asked once
-    }
-    if (std::ranges::count(mapped_elsewhere_, number) == 0)
-        return before_ && os::is_same_file(status_, status_before_) ? *before_ : "";
-    give_up("'" + name + "' was renamed after it was mapped, so its earlier flushes and fences " +
-            "were not traced: map it again after the rename");
-    return std::nullopt;
+    if (::getpid() == process_ && !found()) candidates_.note_mapping(file, at);
+    if (listener_.on_mapping) listener_.on_mapping(file);
 }
 
 Foreign::~Foreign() {
     if (!view_.empty()) ::munmap(view_.data(), view_.size());
 }
 
-// In this range. What is stored to a private one reaches no file.
-template <class Look>
-void Foreign::each_shared_mapping(uintptr_t begin, uintptr_t end, const Look& look) {
-    std::ifstream maps("/proc/thread-self/maps");  // self's are gone with the main thread
-    for (std::string line; std::getline(maps, line);) {
-        Mapping mapping;
-        char access[8] = {}, device[32] = {}, inode[32] = {};
-        int path_at = 0;
-        if (std::sscanf(line.c_str(), "%" SCNxPTR "-%" SCNxPTR " %7s %" SCNx64 " %31s %31s %n",
-                        &mapping.begin, &mapping.end, access, &mapping.offset, device, inode,
-                        &path_at) < 6)
-            continue;
-        if (mapping.begin >= end) return;  // they are sorted
-        if (mapping.end <= begin || access[3] != 's') continue;
-        mapping.is_writable = access[1] == 'w';
-        mapping.device_and_inode = std::string(device) + " " + inode;
-        mapping.path = line.substr(static_cast<size_t>(path_at));
-        look(mapping);
-    }
-}
-
-std::optional<Foreign::Mapping> Foreign::mapping_of(const void* address) {
-    const auto wanted = reinterpret_cast<uintptr_t>(address);
-    std::optional<Mapping> found;
-    each_shared_mapping(wanted, wanted + 1, [&](const Mapping& mapping) { found = mapping; });
-    return found;
-}
-
 // Of any thread: what is asked of a file that is found does not change any more.
 bool Foreign::concerns(const Mapping& mapping) const {
-    if (!found()) return is_named_ours(mapping);
+    if (!found()) return candidates_.includes(mapping.path);
     return mapping.device_and_inode == device_and_inode_ || mapping.path == mapped_path_;
 }
 
 bool Foreign::is_in_file(const void* address, bool is_touched) {
     if (::getpid() != process_) return note_child(address), false;
     if (given_up_ || is_over_) return false;
+    if (tracer_ != nullptr && tracer_->offset_of(address, 1)) {
+        mapping_.reset();
+        return recorder_.is_owner();
+    }
     // Asked anew each time: what was mapped here may be unmapped, and something else in its place.
-    const auto mapping = mapping_of(address);
+    const auto mapping = shared_mapping_of(address);
     return mapping && is_of_file(*mapping, is_touched);
 }
 
@@ -212,16 +75,13 @@ bool Foreign::holds_file(int file) {
     struct stat status = {};
     if (::fstat(file, &status) != 0) return false;
     if (::getpid() != process_) {
-        if (found() && child_call_ && os::is_same_file(status, status_)) child_call_();
+        if (found() && listener_.on_child && os::is_same_file(status, status_))
+            listener_.on_child();
         return false;
     }
     if (given_up_ || is_over_) return false;
-    std::unique_lock locked(noted_);
-    const auto noted = first_mappings_.find({status.st_dev, status.st_ino});
-    if (noted == first_mappings_.end()) return false;
-    const Mapping mapping = noted->second;
-    locked.unlock();
-    return is_of_file(mapping, true);
+    const auto mapping = candidates_.first_mapping(status);
+    return mapping && is_of_file(*mapping, true);
 }
 
 bool Foreign::is_of_file(const Mapping& mapping, bool is_touched) {
@@ -273,7 +133,7 @@ void Foreign::adopt() {
 
 // Where that was done behind the last call that is seen, or by write(2) alone.
 void Foreign::end() {
-    if (!active() || !number_path_.empty()) return;
+    if (!active() || candidates_.is_in_memory()) return;
     if (const auto now = os::status_of(mapped_path_); now && !os::is_same_file(now, status_))
         give_up(replaced());
 }
@@ -290,14 +150,15 @@ void Foreign::see_plain_stores() {
 }
 
 void Foreign::note_child(const void* address) const {
-    if (!found() || !child_call_) return;
-    if (const auto mapping = mapping_of(address); mapping && concerns(*mapping)) child_call_();
+    if (!found() || !listener_.on_child) return;
+    if (const auto mapping = shared_mapping_of(address); mapping && concerns(*mapping))
+        listener_.on_child();
 }
 
 bool Foreign::attach(const Mapping& mapping) {
-    if (claim_ && !claim_())
+    if (listener_.claim && !listener_.claim())
         return give_up("another program has the file mapped at the same time"), false;
-    if (were_there_.contains(mapping.path)) {
+    if (candidates_.was_in_directory(mapping.path)) {
         give_up("'" + mapping.path +
                 "' was in the directory before the workload started, so its initial contents " +
                 "are unknown: remove it, or name the file itself instead of its directory");
@@ -305,12 +166,13 @@ bool Foreign::attach(const Mapping& mapping) {
     }
     mapped_path_ = mapping.path;
     device_and_inode_ = mapping.device_and_inode;
-    const int file = file_.emplace(openable(mapping.path), O_RDONLY).get();
+    const int file = file_.emplace(candidates_.openable(mapping.path), O_RDONLY).get();
     if (file < 0 || ::fstat(file, &status_) != 0)
         return fail(
             {Errc::io, "'" + mapping.path + "' cannot be opened: " + std::strerror(errno), {}, {}});
-    auto before = held_at_first(mapping.path);
-    if (!before) return false;
+    auto before = candidates_.take_first_content(status_, mapping.path);
+    if (!before && before.error().code == Errc::io) return fail(before.error());
+    if (!before) return give_up(before.error().message), false;
     began_with_ = FileBefore::mark_of(given_path_, *before);
     const size_t bytes = static_cast<size_t>(status_.st_size);
     if (bytes == 0 || bytes % kPageBytes != 0) {
@@ -326,18 +188,17 @@ bool Foreign::attach(const Mapping& mapping) {
     before->resize(bytes);  // what was added since is zeros
     recorder_.tear_by(sector_bytes_);
     recorder_.disown();
-    recorder_.read_while([this] { return active() && usable(); });
-    recorder_.attach(
-        view_, std::as_bytes(std::span(*before)), Domain::cache_line,
-        "no libpmem call or msync made anything durable, so all stores count as unflushed; inline "
-        "flush instructions are not traced: call pmem_persist instead");
+    recorder_.read_while([this] {
+        return active() && recorder_.is_owner() && (recorder_.knows_all_stores() || is_there());
+    });
+    recorder_.attach(view_, std::as_bytes(std::span(*before)), Domain::cache_line,
+                     tracer_ != nullptr
+                         ? "no fence and no msync made anything durable"
+                         : "no libpmem call or msync made anything durable, so all stores count as "
+                           "unflushed; inline flush instructions are traced only by `cinnabar "
+                           "crash run`");
     is_found_ = true;
     return true;
-}
-
-// Not for another thread.
-bool Foreign::usable() {
-    return recorder_.is_owner() && is_there();
 }
 
 // Not where a part of the view has lost its file.
@@ -363,34 +224,32 @@ void Foreign::give_up(const std::string& why) {
     recorder_.misuse(why);
 }
 
+// Every recorded call passes here. Only msync and fsync make a file on a disk durable.
 const std::string& Foreign::place(const Call& call) {
-    // Every recorded call passes here. Only msync and fsync make a file on a disk durable.
-    if (!std::string_view(call.function).ends_with("sync")) recorder_.tear_by(sizeof(uint64_t));
-    constexpr int frames_max = 24;
-    std::vector<void*> frames(frames_max);
-    frames.resize(static_cast<size_t>(::backtrace(frames.data(), frames_max)));
-    const auto [known, is_new] = callers_.try_emplace(frames);
-    if (is_new)
-        known->second = call.function +
-                        text_of(std::find(frames.begin(), frames.end(), call.from), frames.end());
-    return known->second;
+    if (!call.is_sync()) recorder_.tear_by(sizeof(uint64_t));
+    const std::string& where = places_.of(call);
+    if (tracer_ != nullptr) tracer_->before_call(call, where);
+    return where;
 }
 
 // What lies in other mappings behind the first one may be another place of the file, or none.
 std::vector<Foreign::Part> Foreign::parts_of(const void* at, size_t length) const {
     const auto begin = reinterpret_cast<uintptr_t>(at);
     const uintptr_t end = begin + std::min<uintptr_t>(length, UINTPTR_MAX - begin);
-    if (mapping_->begin <= begin && end <= mapping_->end) return {part_in(*mapping_, begin, end)};
+    if (const auto offset = tracer_ != nullptr ? tracer_->offset_of(at, length) : std::nullopt)
+        return {{*offset, *offset + length}};
+    if (mapping_ && mapping_->begin <= begin && end <= mapping_->end)
+        return {part_in(*mapping_, begin, end)};
     std::vector<Part> parts;
-    each_shared_mapping(begin, end, [&](const Mapping& mapping) {
-        if (mapping.device_and_inode != device_and_inode_) return;
+    for (const Mapping& mapping : shared_mappings_in(begin, end)) {
+        if (mapping.device_and_inode != device_and_inode_) continue;
         const Part part =
             part_in(mapping, std::max(begin, mapping.begin), std::min(end, mapping.end));
         if (!parts.empty() && parts.back().end == part.begin)
             parts.back().end = part.end;
         else
             parts.push_back(part);
-    });
+    }
     return parts;
 }
 

@@ -5,40 +5,32 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <array>
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <mutex>
 #include <optional>
-#include <set>
 #include <span>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "crashkit/crash/candidate_files.hpp"
 #include "crashkit/crash/hooked_stores.hpp"
 #include "crashkit/crash/kept_file.hpp"
 #include "crashkit/crash/recorder.hpp"
+#include "crashkit/crash/store_tracer.hpp"
 
 namespace cinnabar::crash {
-
-// A call of one of libpmem's functions, or of msync.
-struct Call {
-    const char* function;
-    const void* from;  // where it returns to
-};
 
 class Foreign {
   public:
     // Before the workload. What the file holds when it is mapped first is durable; where the caller
     // has mapped it already, what it holds now. A folder stands for the first file in it that is
     // found in a mapping; one that was there before is refused.
-    Foreign(const std::string& path, Recorder& recorder);
-    // Of a child, with what its parent saw mapped before it forked.
-    Foreign(const std::string& path, Recorder& recorder, const Foreign& of_parent);
+    // With a tracer, all threads are recorded, and each call here needs the RecordingLock.
+    Foreign(const std::string& path, Recorder& recorder, StoreTracer* tracer = nullptr);
     Foreign(const Foreign&) = delete;
     Foreign& operator=(const Foreign&) = delete;
     ~Foreign();
@@ -53,12 +45,21 @@ class Foreign {
     // Calls `use` if a file is being recorded, and the calling thread is the recorded one.
     static void with_recorder(const std::function<void(Recorder&)>& use);
 
-    // Asked once the file is found, before anything of it is recorded: false, and the mapping is
-    // misuse, since another process records it.
-    void claim_by(std::function<bool()> claim) { claim_ = std::move(claim); }
-    // Called in a process that this one forks later, where that makes something of the file
-    // durable.
-    void on_child(std::function<void()> call) { child_call_ = std::move(call); }
+    struct Listener {
+        // Asked once the file is found, before anything of it is recorded: false, and the mapping
+        // is misuse, since another process records it.
+        std::function<bool()> claim = {};
+        // Called in a process that this one forks later, where that makes something of the file
+        // durable.
+        std::function<void()> on_child = {};
+        std::function<void(int file)> on_mapping = {};  // It follows note_mapping().
+    };
+    void listen(Listener listener) { listener_ = std::move(listener); }
+    CandidateFiles& candidates() { return candidates_; }
+    Recorder& recorder() { return recorder_; }
+    StoreTracer* tracer() { return tracer_; }
+    // Whether it is a mapping of the tested file, or of one that may become that.
+    bool concerns(const ProcessMapping& mapping) const;
     // Treats the file as one on a disk with such sectors, until the workload flushes, fences or
     // copies with libpmem. Without this call, it tears by words from the start.
     void set_sector_bytes(uint64_t bytes) { sector_bytes_ = bytes; }
@@ -100,41 +101,18 @@ class Foreign {
                      bool flushed);
 
   private:
-    struct Mapping {
-        uintptr_t begin = 0;
-        uintptr_t end = 0;
-        uint64_t offset = 0;
-        bool is_writable = false;
-        std::string device_and_inode;
-        std::string path;
-    };
+    using Mapping = ProcessMapping;
     struct Part {  // of the file
         uint64_t begin = 0;
         uint64_t end = 0;
     };
 
-    using FileNumber = std::pair<dev_t, ino_t>;
-
-    template <class Look>
-    static void each_shared_mapping(uintptr_t begin, uintptr_t end, const Look& look);
-    static std::optional<Mapping> mapping_of(const void* address);
-    void note_mapped_before();
-    bool is_named_ours(const Mapping& mapping) const {
-        return is_folder_ ? mapping.path.starts_with(path_ + "/") : mapping.path == path_;
-    }
-    const std::string& openable(const std::string& path) const {
-        return number_path_.empty() ? path : number_path_;
-    }
     void note_child(const void* address) const;
-    bool concerns(const Mapping& mapping) const;
     bool take(const Mapping& mapping, bool is_touched);
     bool attach(const Mapping& mapping);
-    bool is_named_so(int file) const;
-    std::optional<std::string> held_at_first(const std::string& name);
     bool is_in_file(const void* address, bool is_touched);
     bool is_of_file(const Mapping& mapping, bool is_touched);
     std::string replaced() const;
-    bool usable();
     bool is_there();
     void see_plain_stores();
     void give_up(const std::string& why);
@@ -147,23 +125,12 @@ class Foreign {
 
     const pid_t process_ = ::getpid();  // children are other workloads
     const std::string given_path_;
-    std::string path_;         // without links
-    std::string number_path_;  // of a file in memory, which opens by its number alone
-    bool is_folder_ = false;
-    std::optional<std::string> before_;  // what the file held; nothing where there was none
-    struct stat status_before_ = {};
-    mutable std::mutex noted_;  // holds these
-    // When it was mapped first, of each that is ours; nothing: there was no memory for that.
-    std::map<FileNumber, std::optional<std::string>> held_;
-    std::map<FileNumber, Mapping> first_mappings_;       // of the same files
-    std::array<FileNumber, 256> mapped_elsewhere_ = {};  // under other names, the last ones
-    size_t mapped_elsewhere_next_ = 0;
+    CandidateFiles candidates_;
     std::string began_with_;
-    std::set<std::string> were_there_;  // in the folder
     uint64_t sector_bytes_ = 0;
-    std::function<bool()> claim_;
-    std::function<void()> child_call_;
+    Listener listener_;
     Recorder& recorder_;
+    StoreTracer* const tracer_;
     // Held by who changes what stands below, while no thread owns the recorder.
     std::mutex unowned_;
     std::atomic<bool> is_over_ = false;
@@ -178,7 +145,7 @@ class Foreign {
     std::optional<KeptFile> file_;
     struct stat status_ = {};  // as it was attached
     std::atomic<bool> given_up_ = false;
-    std::map<std::vector<void*>, std::string> callers_;
+    CallPlaces places_;
 };
 
 }  // namespace cinnabar::crash

@@ -12,6 +12,7 @@
 
 #include "base/check.hpp"
 #include "crashkit/crash/foreign.hpp"
+#include "crashkit/crash/recording_lock.hpp"
 
 namespace cinnabar::crash {
 namespace {
@@ -34,7 +35,12 @@ Function* next(const char* name) {
 #define CALL(name) (Call{#name, __builtin_return_address(0)})
 
 // libpmem's own.
-#define NEXT(name) next<decltype(name)>(#name)
+#define NEXT(name)                                                 \
+    ([] {                                                          \
+        static std::atomic<decltype(name)*> known = nullptr;       \
+        if (known == nullptr) known = next<decltype(name)>(#name); \
+        return known.load();                                       \
+    }())
 
 std::atomic<int> visitors = 0;               // threads in such a call
 thread_local int visits_of_this_thread = 0;  // one may end its process amidst one
@@ -43,13 +49,15 @@ thread_local int visits_of_this_thread = 0;  // one may end its process amidst o
 // which a thread is cancelled, and what is called here would be.
 class Visit {
   public:
-    Visit() {
+    explicit Visit(bool may_record = true) {
         ::pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel_state_);
         ++visitors;
         ++visits_of_this_thread;
         foreign_ = the_watched;
+        if (may_record && tracer() != nullptr) lock_.emplace();
     }
     ~Visit() {
+        lock_.reset();
         --visits_of_this_thread;
         --visitors;
         ::pthread_setcancelstate(cancel_state_, nullptr);
@@ -58,10 +66,12 @@ class Visit {
     Visit& operator=(const Visit&) = delete;
 
     Foreign* foreign() const { return foreign_; }
+    StoreTracer* tracer() const { return foreign_ == nullptr ? nullptr : foreign_->tracer(); }
 
   private:
     int cancel_state_ = PTHREAD_CANCEL_ENABLE;
     Foreign* foreign_ = nullptr;
+    std::optional<RecordingLock> lock_;
 };
 
 // Where a call is to be recorded: of an address in the file, or of what the thread has done before.
@@ -75,6 +85,7 @@ class Recording {
                   visit_.foreign()->enter()) {}
     Recording() : is_one_(visit_.foreign() != nullptr && visit_.foreign()->enter()) {}
     ~Recording() {
+        if (is_one_ && visit_.tracer() != nullptr) visit_.tracer()->after_call();
         if (is_one_) visit_.foreign()->leave();
     }
     Recording(const Recording&) = delete;
@@ -98,11 +109,15 @@ void fence(const Call& call) {
     if (const Recording foreign; foreign) foreign->fence(call);
 }
 
-void* note_mapping(void* at, int prot, int flags, int file) {
+void* note_mapping(void* at, size_t length, int prot, int flags, int file) {
+    const Visit visit(false);
+    Foreign* const foreign = visit.foreign();
+    if (at == MAP_FAILED || foreign == nullptr || RecordingLock::is_held()) return at;
     const bool is_shared = (flags & MAP_SHARED) != 0 && (flags & MAP_ANONYMOUS) == 0;
-    if (at == MAP_FAILED || !is_shared || (prot & PROT_WRITE) == 0) return at;
-    const Visit visit;
-    if (visit.foreign() != nullptr) visit.foreign()->note_mapping(file, at);
+    if (is_shared && (prot & PROT_WRITE) != 0) foreign->note_mapping(file, at);
+    if (StoreTracer* tracer = visit.tracer())
+        tracer->after_mapping(at, length,
+                              is_shared && foreign->candidates().includes_descriptor(file));
     return at;
 }
 
@@ -134,14 +149,21 @@ bool goes_past_caches(size_t length, unsigned flags) {
 
 // False: the address is not in the file, and nothing was stored. What stores may not come back,
 // but go where a signal's handler goes: so it is in no recording.
+// The exception is a store through an alias, which is valid only under the lock.
 template <class Store>
-bool store(const Call& call, void* to, size_t length, unsigned flags, const Store& store) {
-    {
-        const Recording before(to);
-        if (!before) return false;
-        before->before_store(call);
+bool store(const Call& call, void* to, const void* from, size_t length, unsigned flags,
+           const Store& store) {
+    std::optional<Recording> before(std::in_place, to);
+    if (!*before) return false;
+    (*before)->before_store(call);
+    StoreTracer* const tracer = (*before)->tracer();
+    if (void* alias = tracer == nullptr ? nullptr : tracer->alias_of(to, length)) {
+        const void* source = tracer->alias_of(from, length);  // The two ranges may overlap.
+        store(alias, source == nullptr ? from : source);
+    } else {
+        before.reset();
+        store(to, from);
     }
-    store();
     const bool flushed = (flags & PMEM_F_MEM_NOFLUSH) == 0;
     const bool past_caches = flushed && goes_past_caches(length, flags);
     const Recording after;
@@ -154,11 +176,13 @@ bool store(const Call& call, void* to, size_t length, unsigned flags, const Stor
 bool copy(const Call& call, void* to, const void* from, size_t length, unsigned flags) {
     // libpmem neither stores nor flushes then, and drains all the same.
     if (to == from) length = 0;
-    return store(call, to, length, flags, [&] { std::memmove(to, from, length); });
+    return store(call, to, from, length, flags,
+                 [&](void* target, const void* source) { std::memmove(target, source, length); });
 }
 
 bool set(const Call& call, void* to, int value, size_t length, unsigned flags) {
-    return store(call, to, length, flags, [&] { std::memset(to, value, length); });
+    return store(call, to, nullptr, length, flags,
+                 [&](void* target, const void*) { std::memset(target, value, length); });
 }
 
 }  // namespace
@@ -259,11 +283,11 @@ int fdatasync(int fd) {
 }
 
 void* mmap(void* addr, size_t len, int prot, int flags, int fd, off_t offset) noexcept {
-    return note_mapping(NEXT(mmap)(addr, len, prot, flags, fd, offset), prot, flags, fd);
+    return note_mapping(NEXT(mmap)(addr, len, prot, flags, fd, offset), len, prot, flags, fd);
 }
 
 void* mmap64(void* addr, size_t len, int prot, int flags, int fd, off64_t offset) noexcept {
-    return note_mapping(NEXT(mmap64)(addr, len, prot, flags, fd, offset), prot, flags, fd);
+    return note_mapping(NEXT(mmap64)(addr, len, prot, flags, fd, offset), len, prot, flags, fd);
 }
 
 int pmem_is_pmem(const void* addr, size_t len) {

@@ -72,6 +72,7 @@ Explanation MappedExplainer::reduce(const MappedPoint& point, const Verdict& ver
                 " was changed inside a libpmemobj transaction without being added to it";
     if (lost && survivor) survivors_.try_emplace(lost->sequence, *survivor);
     if (!lost && survivor) early_ = {*survivor, one.violation.what};
+    one.violation.source = point.model.what_is_missing(one.finding);
     one.trace = point.model.trace();
     if (one.trace) keep_for_page(one.finding, failure, *one.trace, one.violation);
     if (const auto image = point.image.image(); !options_.image_folder.empty())

@@ -61,15 +61,15 @@ void MappedModel::apply(const Event& event) {
     if (!std::exchange(has_content_, true)) shape_ = crc32c(0, live().data(), live().size());
     if (event.kind == Event::Kind::print) return print(event.bytes);
     sector_bytes_ = event.sector_bytes;
+    medium_.act_as(event.thread);
+    has_instructions_ = has_instructions_ || event.is_instruction;
     const Site place = place_of(event.text);
     if (event.kind == Event::Kind::store) apply_store(event, place);
     // Plain stores are seen at the next call, so they may precede the output that came with them.
     if (printed_ > 0) promised_at_.try_emplace(printed_, medium_.next_sequence());
     const Range range = event.ranges.empty() ? Range() : event.ranges[0];
     switch (event.kind) {
-        case Event::Kind::flush:
-            medium_.flush(place, memory_.get() + range.offset, range.length);
-            return note(Trace::Kind::flush, {range}, place);
+        case Event::Kind::flush: return apply_flush(event, place);
         case Event::Kind::fence: medium_.fence(place); return note(Trace::Kind::fence, {}, place);
         case Event::Kind::sync:
             (void)medium_.sync(place, memory_.get() + range.offset, range.length);
@@ -83,6 +83,25 @@ void MappedModel::apply(const Event& event) {
             if (event.kind != Event::Kind::end || event.number == 0) return;
     }
     crash_point(event.text);
+}
+
+void MappedModel::apply_flush(const Event& event, Site place) {
+    const Range range = event.ranges.at(0);
+    if (event.makes_durable()) {
+        medium_.flush_in_order(place, memory_.get() + range.offset);
+    } else {
+        medium_.flush(place, memory_.get() + range.offset, range.length);
+        if (has_instructions_)
+            flushes_.add(medium_.pending(), range.offset, range.length, medium_.next_sequence(),
+                         place);
+    }
+    note(Trace::Kind::flush, {range}, place);
+}
+
+std::string MappedModel::what_is_missing(const explain::Finding& finding) const {
+    if (!has_instructions_) return "";
+    return flushes_.what_is_missing(finding, medium_.pending(),
+                                    [this](Site place) { return text_of(place); });
 }
 
 // The shape omits it, because the same workload may print at another moment.
@@ -140,12 +159,11 @@ void MappedModel::store(std::span<const Part> parts, Unit::Kind kind, Site place
         std::byte* to = memory_.get() + range.offset;
         if (kind == Unit::Kind::non_temporal) {
             medium_.copy_nt(place, to, bytes, range.length);
-        } else if (kind == Unit::Kind::bag || range.length != sizeof(uint64_t)) {
-            medium_.copy(place, to, bytes, range.length);
+        } else if (kind == Unit::Kind::word &&
+                   (has_instructions_ || range.length == sizeof(uint64_t))) {
+            medium_.copy_whole(place, to, bytes, range.length);
         } else {
-            uint64_t value = 0;
-            std::memcpy(&value, bytes, sizeof value);
-            medium_.store8(place, reinterpret_cast<uint64_t*>(to), value);
+            medium_.copy(place, to, bytes, range.length);
         }
     }
     note(Trace::Kind::store, ranges, place);

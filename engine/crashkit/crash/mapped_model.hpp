@@ -19,6 +19,7 @@
 
 #include "cinnabar/crash.hpp"
 #include "crashkit/crash/events.hpp"
+#include "crashkit/crash/flush_history.hpp"
 #include "crashkit/explain/explain.hpp"
 #include "crashkit/sim/crash_medium.hpp"
 #include "crashkit/sim/sectors.hpp"
@@ -52,6 +53,8 @@ class MappedModel {
     const std::string& text_of(Site place) const { return places_[static_cast<size_t>(place)]; }
     std::shared_ptr<const sim::Trace> trace() const { return trace_; }
     bool is_unadded(const explain::Finding::Store& store) const;
+    // As FlushHistory says, for a program whose instructions were traced.
+    std::string what_is_missing(const explain::Finding& finding) const;
     // `promise` is the number of an operation, or the length of the output with a line.
     bool was_promised_before(uint64_t promise, const explain::Finding::Store& store) const;
     // It leaves out the crash points of a fix.
@@ -71,6 +74,7 @@ class MappedModel {
     Site place_of(const std::string& text);
     Range whole_sectors(Range range) const;
     void apply_store(const Event& event, Site place);
+    void apply_flush(const Event& event, Site place);
     void store(std::span<const Part> parts, sim::Unit::Kind kind, Site place);
     void insert_fix(std::span<const Part> parts, Site place);
     void acknowledge(uint64_t operation);
@@ -91,6 +95,8 @@ class MappedModel {
     sim::SectorView sectors_;
     std::vector<uint64_t> write_starts_;  // the first sequence number of each store event
     std::set<std::pair<uint64_t, uint64_t>> unadded_;  // words, and the index of their write
+    bool has_instructions_ = false;
+    FlushHistory flushes_;
     uint64_t printed_ = 0;
     uint64_t acknowledgements_ = 0;
     std::map<uint64_t, uint64_t> promised_at_;  // the sequence number of the next store

@@ -13,6 +13,12 @@ namespace cinnabar::crash {
 using format::kPageBytes;
 using sim::kLineBytes;
 
+namespace {
+
+thread_local bool thread_awaits_fence = false;
+
+}  // namespace
+
 void Recorder::attach(std::span<const std::byte> memory, std::span<const std::byte> before,
                       Domain domain, const char* if_nothing_forces) {
     CNB_CHECK(!is_attached() && memory.size() == before.size() && memory.size() % kPageBytes == 0);
@@ -33,50 +39,94 @@ void Recorder::attach(std::span<const std::byte> memory, std::span<const std::by
 
 void Recorder::emit(Event event) {
     event.sector_bytes = sector_bytes_;
+    if (follows_all_threads_) event.thread = static_cast<uint32_t>(this_thread());
+    const bool is_non_temporal =
+        event.kind == Event::Kind::store && static_cast<Kind>(event.number) == Kind::non_temporal;
+    if (is_non_temporal || (event.kind == Event::Kind::flush && !event.makes_durable()))
+        thread_awaits_fence = true;
+    if (event.kind == Event::Kind::fence) thread_awaits_fence = false;
     sink_(event);
+}
+
+bool Recorder::awaits_fence() {
+    return thread_awaits_fence;
 }
 
 bool Recorder::notice(const std::string& place) {
     if (!is_seeing()) return false;
     if (before_notice_) before_notice_();
-    if (std::vector<Range> changes = all_changes(); !changes.empty())
+    if (knows_all_stores_) return true;
+    if (std::vector<Range> changes = all_changes(memory_); !changes.empty())
         store(std::move(changes), Kind::bag, "before " + place);
     return true;
 }
 
-std::vector<Recorder::Range> Recorder::all_changes() const {
+bool Recorder::compare_with(std::span<const std::byte> image, const std::string& place) {
+    const bool knew_all = std::exchange(knows_all_stores_, false);  // The file may have shrunk.
+    std::vector<Range> changes = is_seeing() ? all_changes(image) : std::vector<Range>();
+    knows_all_stores_ = knew_all;
+    if (changes.empty()) return false;
+    emit(take_store(std::move(changes), Kind::bag, "before " + place, image, 0));
+    return true;
+}
+
+// A non-temporal store counts even if it changes nothing, because it replaces a cached one.
+void Recorder::instruction_stored(uint64_t offset, std::span<const std::byte> words, Kind kind,
+                                  const std::string& place) {
+    if (!is_seeing()) return;
+    CNB_CHECK(offset % 8 == 0 && words.size() % 8 == 0 && offset + words.size() <= seen_.size());
     std::vector<Range> changes;
-    for (uint64_t page = 0; page < memory_.size(); page += kPageBytes)
-        if (std::memcmp(&seen_[page], &memory_[page], kPageBytes) != 0)
-            find_changes({page, kPageBytes}, changes);
+    if (kind == Kind::non_temporal)
+        changes.push_back({offset, words.size()});
+    else
+        find_changes(offset, words, changes);
+    if (changes.empty()) return;
+    Event event = take_store(std::move(changes), kind, place, words, offset);
+    event.is_instruction = true;
+    emit(std::move(event));
+}
+
+void Recorder::flush_in_order(uint64_t offset, const std::string& place) {
+    if (notice(place)) emit({Event::Kind::flush, place, 1, {{offset, 1}}});
+}
+
+std::vector<Recorder::Range> Recorder::all_changes(std::span<const std::byte> image) const {
+    std::vector<Range> changes;
+    for (uint64_t page = 0; page < image.size(); page += kPageBytes)
+        if (std::memcmp(&seen_[page], &image[page], kPageBytes) != 0)
+            find_changes(page, image.subspan(page, kPageBytes), changes);
     return changes;
 }
 
+// With several threads, it is unknown whose transaction a store belongs to.
 std::vector<uint64_t> Recorder::changed_words() const {
     std::vector<uint64_t> words;
-    if (!is_seeing()) return words;
-    for (const Range& range : all_changes())
+    if (!is_seeing() || knows_all_stores_ || threads_.size() > 1) return words;
+    for (const Range& range : all_changes(memory_))
         for (uint64_t at = range.offset; at < range.offset + range.length; at += 8)
             if (std::memcmp(&seen_[at], &memory_[at], 8) != 0) words.push_back(at / 8);
     return words;
 }
 
-void Recorder::find_changes(Range range, std::vector<Range>& changes) const {
-    for (uint64_t line = range.offset / kLineBytes * kLineBytes; line < range.offset + range.length;
-         line += kLineBytes) {
-        const std::byte* now = &memory_[line];
-        const std::byte* before = &seen_[line];
-        size_t first = 0, end = kLineBytes;  // of the words that differ
+void Recorder::find_changes(uint64_t offset, std::span<const std::byte> words,
+                            std::vector<Range>& changes) const {
+    const uint64_t limit = offset + words.size();
+    for (uint64_t at = offset, next = 0; at < limit; at = next) {
+        next = std::min(limit, (at / kLineBytes + 1) * kLineBytes);
+        const std::byte* now = &words[at - offset];
+        const std::byte* before = &seen_[at];
+        size_t first = 0, end = next - at;  // of the words that differ
         while (first < end && std::memcmp(now + first, before + first, 8) == 0) first += 8;
         while (first < end && std::memcmp(now + end - 8, before + end - 8, 8) == 0) end -= 8;
-        if (first < end) changes.push_back({line + first, end - first});
+        if (first < end) changes.push_back({at + first, end - first});
     }
 }
 
 void Recorder::stored_plainly(uint64_t offset, size_t length, const std::string& place) {
     if (!is_seeing()) return;
     std::vector<Range> changes;
-    find_changes({offset, length}, changes);
+    for (uint64_t line = offset / kLineBytes; line * kLineBytes < offset + length; ++line)
+        find_changes(line * kLineBytes, memory_.subspan(line * kLineBytes, kLineBytes), changes);
     if (!changes.empty()) store(std::move(changes), Kind::bag, place);
 }
 
@@ -87,17 +137,22 @@ void Recorder::stored(uint64_t offset, size_t length, Kind kind, const std::stri
 }
 
 void Recorder::store(std::vector<Range> words, Kind kind, const std::string& place) {
+    emit(take_store(std::move(words), kind, place, memory_, 0));
+}
+
+Event Recorder::take_store(std::vector<Range> words, Kind kind, const std::string& place,
+                           std::span<const std::byte> source, uint64_t base) {
     std::string bytes;
     for (const auto& [offset, length] : words) {
-        std::memcpy(&seen_[offset], &memory_[offset], length);
+        std::memcpy(&seen_[offset], &source[offset - base], length);
         bytes.append(reinterpret_cast<const char*>(&seen_[offset]), length);
     }
-    emit({.kind = Event::Kind::store,
-          .text = place,
-          .number = static_cast<uint64_t>(kind),
-          .ranges = std::move(words),
-          .bytes = std::move(bytes),
-          .unadded_words = transactions_.take_unadded()});
+    return {.kind = Event::Kind::store,
+            .text = place,
+            .number = static_cast<uint64_t>(kind),
+            .ranges = std::move(words),
+            .bytes = std::move(bytes),
+            .unadded_words = transactions_.take_unadded()};
 }
 
 void Recorder::flush(uint64_t offset, size_t length, const std::string& place) {
@@ -136,6 +191,10 @@ void Recorder::fail(const Error& error) {
 
 bool Recorder::is_owner() {
     if (::getpid() != process_) return false;
+    if (follows_all_threads_) {
+        threads_.insert(this_thread());
+        return true;
+    }
     uint64_t owner = 0;
     if (owner_.compare_exchange_strong(owner, this_thread()) || owner == this_thread()) return true;
     if (!is_adopted_) other_thread_ = true;

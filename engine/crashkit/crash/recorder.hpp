@@ -9,6 +9,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <set>
 #include <span>
 #include <string>
 #include <utility>
@@ -55,6 +56,20 @@ class Recorder {
     // The system has refused something that the recording needs.
     void fail(const Error& error);
 
+    // These serve a tracer of instructions. Once it reports every store, notice() does nothing.
+    void trust_tracer() { knows_all_stores_ = true; }
+    bool knows_all_stores() const { return knows_all_stores_; }
+    std::span<const std::byte> memory() const { return memory_; }
+    // Like notice(), although the tracer is trusted. It compares with `image`, which may be an
+    // earlier state of memory(). Returns whether anything was stored.
+    bool compare_with(std::span<const std::byte> image, const std::string& place);
+    // An instruction has left these whole words at the offset.
+    void instruction_stored(uint64_t offset, std::span<const std::byte> words, Kind kind,
+                            const std::string& place);
+    void flush_in_order(uint64_t offset, const std::string& place);
+    // Whether the calling thread has made a flush or a non-temporal store since its last fence.
+    static bool awaits_fence();
+
     // Calls of libpmemobj's transactions (transactions.hpp). They record no store and change no
     // image. check_transaction() comes before each call that may add a range or end a transaction.
     void begin_transaction() { transactions_.begin(changed_words()); }
@@ -69,10 +84,12 @@ class Recorder {
     // Whether the calling thread is the recorded one: the thread that made the recorder, or after
     // disown() the first that asks. If another asks, that is misuse, and nothing more is seen.
     bool is_owner();
+    // From now on every thread that asks is a recorded one. The caller keeps their calls apart.
+    void follow_all_threads() { follows_all_threads_ = true; }
     void disown() { owner_ = 0; }
     // These two change nothing.
     bool may_be_owner() const { return owner_ == 0 || is_owned(); }
-    bool is_owned() const { return owner_ == this_thread(); }
+    bool is_owned() const { return owner_ == this_thread() || threads_.contains(this_thread()); }
     // The workload has ended in the calling thread. What other threads still do is no misuse.
     void adopt() {
         is_adopted_ = true;
@@ -87,10 +104,14 @@ class Recorder {
     bool is_seeing() const {
         return is_attached() && !other_thread_ && (!readable_ || readable_());
     }
-    void find_changes(Range range, std::vector<Range>& changes) const;
-    std::vector<Range> all_changes() const;
+    void find_changes(uint64_t offset, std::span<const std::byte> words,
+                      std::vector<Range>& changes) const;
+    std::vector<Range> all_changes(std::span<const std::byte> image) const;
     std::vector<uint64_t> changed_words() const;
     void store(std::vector<Range> words, Kind kind, const std::string& place);
+    // The bytes come from `source`, which begins at the offset `base`.
+    Event take_store(std::vector<Range> words, Kind kind, const std::string& place,
+                     std::span<const std::byte> source, uint64_t base);
     void emit(Event event);
 
     const Sink sink_;
@@ -102,6 +123,9 @@ class Recorder {
     const pid_t process_ = ::getpid();
     std::atomic<bool> other_thread_{false};
     std::atomic<bool> is_adopted_{false};
+    bool follows_all_threads_ = false;
+    std::set<uint64_t> threads_;  // It is empty unless all are followed.
+    bool knows_all_stores_ = false;
     uint64_t sector_bytes_ = 0;
     Transactions transactions_;
 };

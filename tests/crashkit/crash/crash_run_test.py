@@ -58,11 +58,12 @@ class Run(CrashRun):
         self.assertEqual(report["crash_points"], 1, "it forces nothing")
 
     def test_a_workload_that_flushes_by_instruction(self):
-        """Is not seen to, and that is said."""
-        done = self.ledger(VIOLATION, "by_instruction", "right", "--fixes", "0")
-        self.assertIn("remark: no libpmem call or msync made anything durable", done.stdout)
+        self.ledger(OK, "by_instruction")
         os.remove(self.file)
-        self.assertNotIn("remark: no libpmem call", self.ledger(VIOLATION, "no_flush_last").stdout)
+        done = self.ledger(VIOLATION, "by_instruction", "right", "--fixes", "0", "--calls-only")
+        self.assertIn("remark: no fence and no msync made anything durable", done.stdout)
+        os.remove(self.file)
+        self.assertNotIn("remark: no fence", self.ledger(VIOLATION, "no_flush_last").stdout)
 
     def replayed(self, code, line, how="count_first"):
         """The image that the line names, of a new file, and what was said."""

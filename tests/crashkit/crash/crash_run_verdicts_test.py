@@ -76,9 +76,10 @@ class Today(Counting):
     @unittest.skipUnless(shutil.which("strace"), "there is no strace")
     def test_a_workload_under_another_tracer_is_judged(self):
         for order, right in ("right", OK), ("early", VIOLATION):
-            script = f"strace -o /dev/null COUNT print {order}"
-            self.assertEqual(self.verdict(script, READS_INPUT), right, self.said)
-            self.assertIn("replies and other files were not followed", self.said)
+            for script in (f"strace -o /dev/null COUNT print {order}",
+                           f"COUNT print {order}; strace -o /dev/null true"):
+                self.assertEqual(self.verdict(script, READS_INPUT), right, self.said)
+                self.assertIn("replies and other files were not followed", self.said)
 
     def test_an_interrupted_workload_is_searched(self):
         with self.start("COUNT file early; mkdir notes/idle; sleep 100", READS_FILE) as running:

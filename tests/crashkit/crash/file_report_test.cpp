@@ -412,12 +412,12 @@ TEST(FileReport, AFileThatTwoThreadsFindAtOnce) {
     asked = &foreign;
     address = file.words();
     const auto before = std::signal(SIGUSR1, [](int) { (void)asked->holds(address); });
-    foreign.claim_by([&] {
+    foreign.listen({.claim = [&] {
         ++begun;
         std::raise(SIGUSR1);
         ::usleep(100'000);
         return true;
-    });
+    }});
     const auto find = [&] { recording += foreign.holds(file.words()) ? 1 : 0; };
     std::thread other(find);
     find();

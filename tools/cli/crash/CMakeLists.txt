@@ -4,7 +4,7 @@ file(RELATIVE_PATH from_programs_to_libraries
 add_executable(cinnabar_crash_program main.cpp campaign_report.cpp explain_log.cpp
                old_report.cpp recovery_command.cpp run_directory.cpp run_mapped.cpp run_workload.cpp
                mapped_recording.cpp side_file_history.cpp side_files.cpp verb_log.cpp verb_run.cpp
-               workload_watcher.cpp)
+               workload_watcher.cpp ../preload/recording_file.cpp)
 set_target_properties(cinnabar_crash_program PROPERTIES
     OUTPUT_NAME cinnabar-crash
     RUNTIME_OUTPUT_DIRECTORY $<TARGET_FILE_DIR:cinnabar_program>)
@@ -17,6 +17,9 @@ target_include_directories(cinnabar_crash_program PRIVATE ${cinnabar_SOURCE_DIR}
 target_compile_definitions(cinnabar_crash_program PRIVATE
     PRELOAD_INSTALLED="${from_programs_to_libraries}/cinnabar/libcinnabar_crash_preload.so"
     PRELOAD_BUILT="../preload/libcinnabar_crash_preload.so")
+if(CINNABAR_ZYDIS)
+    target_compile_definitions(cinnabar_crash_program PRIVATE CINNABAR_WITH_INSTRUCTIONS)
+endif()
 add_dependencies(cinnabar_crash_program cinnabar_crash_preload)
 if(CINNABAR_INSTALL)
     install(TARGETS cinnabar_crash_program RUNTIME COMPONENT tools)

@@ -1,7 +1,8 @@
 #include "mapped_recording.hpp"
 
 #include <algorithm>
-#include <fstream>
+
+#include "preload/recording_file.hpp"
 
 namespace cinnabar::tool {
 
@@ -27,7 +28,7 @@ void MappedRecording::summarise() {
         is_empty_ = false;
         if (event.kind == Event::Kind::print) output_ += event.bytes;
         has_ended_ = has_ended_ || event.kind == Event::Kind::end;
-        if (event.kind == Event::Kind::fence) is_output_late_ = output_.empty();
+        if (event.makes_durable()) is_output_late_ = output_.empty();
     });
 }
 
@@ -38,10 +39,9 @@ Result<void> MappedRecording::check_complete() const {
 
 Result<void> MappedRecording::play(const crash::Sink& sink,
                                    const std::function<void(uint64_t)>& on_date) const {
-    std::ifstream file(path_, std::ios::binary);
     auto print = prints_.begin();
     uint64_t events = 0;
-    crash::play_recording(file, [&](const Event& event) {
+    return play_recording_file(path_, [&](const Event& event) {
         const uint64_t date = events++;
         if (event.kind > Event::Kind::content && event.kind < Event::Kind::problem) {
             Event printed{Event::Kind::print};
@@ -52,8 +52,6 @@ Result<void> MappedRecording::play(const crash::Sink& sink,
         }
         if (event.kind != Event::Kind::print || prints_.empty()) sink(event);
     });
-    if (file.eof()) return {};
-    return fail(Errc::io, "'" + path_ + "' cannot be read");
 }
 
 std::string MappedRecording::last_image() const {

@@ -137,6 +137,7 @@ class CommandTest {
             .notes = notes,
             .sector_bytes = request_.options.sector_bytes,
             .time_max = 4 * options_.recovery_time_max + std::chrono::seconds(20),
+            .traces_calls_only = request_.traces_calls_only,
         });
         ::unlink(path.c_str());
         if (!ending) return fail(ending.error());
@@ -147,6 +148,7 @@ class CommandTest {
         constexpr const char* kTwoPrograms =
             "two programs of the recovery command store to the image, and only one is traced";
         if (notes.read(kTogetherNote)) return fail(Errc::io, kTwoPrograms);
+        if (const auto unseen = notes.read(kUnseenNote)) return fail(Errc::io, *unseen);
         const std::string untraced = notes.read(kSecondNote) ? kTwoPrograms
                                      : !recording->has_ended()
                                          ? "the recovery command called _exit, died or hung"
@@ -175,35 +177,6 @@ class CommandTest {
     std::optional<crash::Workers> workers_{std::in_place, test_, options_};
 };
 
-// Returns how the workload has ended, if not well.
-Result<std::string> record_workload(const RunRequest& request) {
-    const Notes notes = request.notes();
-    const auto become = [&] {
-        const int output =
-            ::open(notes.path_of(kOutputNote).c_str(), O_WRONLY | O_APPEND | O_CLOEXEC);
-        // Without its output, no acknowledgement would be checked.
-        if (output < 0 || ::dup2(output, STDOUT_FILENO) < 0) {
-            std::perror("cinnabar: cannot record the workload's output");
-            ::_exit(126);
-        }
-        execute(request.workload);
-    };
-    auto ending = record({.become = become,
-                          .file = request.file,
-                          .notes = notes,
-                          .sector_bytes = request.options.sector_bytes,
-                          .time_max = request.options.workload_time_max,
-                          .waits_for_descendants = true,
-                          .is_traced = request.options.replies_acknowledge});
-    notes.write(kLeftNote, crash::FileBefore(request.file).mark());
-    if (notes.read(kTogetherNote))
-        return fail(Errc::invalid_argument,
-                    "two programs of the workload map '" + request.file +
-                        "' at the same time, so their stores cannot be told apart; test each in a "
-                        "separate run");
-    return ending;
-}
-
 Result<void> begin_run(const RunRequest& request) {
     std::error_code error;
     for (const std::string& folder : {request.notes_folder(), request.before_folder()})
@@ -223,6 +196,55 @@ Result<void> begin_run(const RunRequest& request) {
     return {};
 }
 
+// If a directory was named, the recorded file is one that the workload has created.
+Result<void> undo_first_attempt(const RunRequest& request, const crash::FileBefore& before) {
+    std::error_code ignored;
+    if (std::filesystem::is_directory(request.file, ignored)) {
+        ::unlink(request.notes().take(kPathNote).c_str());
+    } else if (request.notes().read(kMappedFilesNote)) {
+        if (auto restored = before.put_back(); !restored) return restored;
+    }
+    return begin_run(request);
+}
+
+// Returns how the workload has ended, if not well.
+Result<std::string> record_workload(const RunRequest& request, const crash::FileBefore& before) {
+    const Notes notes = request.notes();
+    const auto become = [&] {
+        const int output =
+            ::open(notes.path_of(kOutputNote).c_str(), O_WRONLY | O_APPEND | O_CLOEXEC);
+        // Without its output, no acknowledgement would be checked.
+        if (output < 0 || ::dup2(output, STDOUT_FILENO) < 0) {
+            std::perror("cinnabar: cannot record the workload's output");
+            ::_exit(126);
+        }
+        execute(request.workload);
+    };
+    Recorded program{.become = become,
+                     .file = request.file,
+                     .notes = notes,
+                     .sector_bytes = request.options.sector_bytes,
+                     .time_max = request.options.workload_time_max,
+                     .waits_for_descendants = true,
+                     .is_traced = request.options.replies_acknowledge,
+                     .traces_calls_only = request.traces_calls_only};
+    auto ending = record(program);
+    if (const auto reason = notes.read(kUntracedNote)) {
+        const auto restored = undo_first_attempt(request, before);
+        if (!restored) return fail(restored.error());
+        notes.write(kUntracedNote, *reason);
+        program.is_traced = false;
+        ending = record(program);
+    }
+    notes.write(kLeftNote, crash::FileBefore(request.file).mark());
+    if (notes.read(kTogetherNote))
+        return fail(Errc::invalid_argument,
+                    "two programs of the workload map '" + request.file +
+                        "' at the same time, so their stores cannot be told apart; test each in a "
+                        "separate run");
+    return ending;
+}
+
 Result<void> check_recorded(const RunRequest& request, const Result<std::string>& ending,
                             const MappedRecording& recording) {
     if (!ending) return fail(ending.error());
@@ -239,7 +261,7 @@ Result<void> check_recorded(const RunRequest& request, const Result<std::string>
     return fail(Errc::not_found,
                 "the workload called neither libpmem nor msync with an address in '" +
                     request.file +
-                    "', nor fsync after mapping it (inline flush instructions are not traced), or "
+                    "', nor fsync after mapping it, and no flush instruction was seen there; or "
                     "it is statically linked; --dir tests programs that use write");
 }
 
@@ -296,6 +318,11 @@ void add_remarks(const RunRequest& request, const MappedRecording& recording,
             {"replies and other files were not followed, so only what is printed counts as "
              "acknowledged",
              *reason, 1});
+    remark_if(request.traces_calls_only || !kCanTraceInstructions,
+              "the program's own flush instructions were not traced, and libpmem2 was left to sync "
+              "the sectors of a disk");
+    if (const auto untested = untested_mapped_files(request.notes()))
+        report.remarks.push_back(*untested);
     if (!report.clean() || !report.workload_end.empty()) return;
     remark_if(
         std::ranges::count(observed, Observation::Kind::hidden_reply, &Observation::kind) != 0,
@@ -309,6 +336,16 @@ void add_remarks(const RunRequest& request, const MappedRecording& recording,
               "(fflush; python3 -u)");
 }
 
+// Without all flushes and stores, the images may be ones that no crash leaves.
+crash::Report report_without_verdict(const std::string& reason) {
+    crash::Report report;
+    crash::Violation& misuse = report.violations.emplace_back();
+    misuse.kind = crash::ViolationKind::misuse;
+    misuse.what =
+        reason + "; if the program flushes only through libpmem or msync, use --calls-only";
+    return report;
+}
+
 }  // namespace
 
 Result<crash::Report> test_file(const RunRequest& request) {
@@ -319,13 +356,21 @@ Result<crash::Report> test_file(const RunRequest& request) {
     explain::remove_violations(request.page_folder(), ".html");
     const crash::FileBefore before(request.file);
     const SideFiles side_files(request.file);
-    const auto ending = record_workload(request);
+    const auto ending = record_workload(request, before);
     const MappedRecording recording(request.notes());
     if (const auto usable = check_recorded(request, ending, recording); !usable)
         return fail(usable.error());
     const auto other_files = side_files.remark(request.notes().read(kPathNote).value_or(""));
     auto report = search(request, recording);
     if (!report) return report;
+    if (const auto unseen = request.notes().read(kUnseenNote)) {
+        explain::remove_violations(request.image_folder(), ".image");
+        explain::remove_violations(request.page_folder(), ".html");
+        if (report->clean())
+            report->remarks.push_back({*unseen, "", 1});
+        else
+            report = report_without_verdict(*unseen);
+    }
     recording.remove();  // The copy of the file may need its space.
     report->workload_end = *ending;
     if (!recording.has_ended())
@@ -354,7 +399,7 @@ Result<void> replay_file(const RunRequest& request) {
     const auto kept = crash::FileBefore::kept_in(request.before_folder(), request.file);
     if (!kept) return fail(kept.error());
     if (auto back = *kept ? (*kept)->put_back() : Result<void>(); !back) return back;
-    const auto ending = record_workload(request);
+    const auto ending = record_workload(request, crash::FileBefore(request.file));
     const MappedRecording recording(request.notes());
     if (auto usable = check_recorded(request, ending, recording); !usable) return usable;
     CommandTest test(request, recording);

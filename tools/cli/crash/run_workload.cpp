@@ -11,10 +11,12 @@
 #include <cstring>
 #include <filesystem>
 
+#include "harness/progress.hpp"
 #include "interruption.hpp"
 #include "leftover_processes.hpp"
 #include "observation.hpp"
 #include "output.hpp"
+#include "preload/recording_file.hpp"
 #include "workload_watcher.hpp"
 
 namespace cinnabar::tool {
@@ -37,6 +39,10 @@ void become_recorded(const Recorded& program, const std::string& preload) {
     ::setenv(kFileVariable, program.file.c_str(), 1);
     ::setenv(kNotesVariable, program.notes.prefix.c_str(), 1);
     ::setenv(kSectorVariable, std::to_string(program.sector_bytes).c_str(), 1);
+    if (program.traces_calls_only)
+        ::setenv(kCallsOnlyVariable, "1", 1);
+    else if (kCanTraceInstructions)  // libpmem2 then flushes by instructions instead of msync.
+        ::setenv("PMEM2_FORCE_GRANULARITY", "CACHE_LINE", 0);
     const char* others = std::getenv("LD_PRELOAD");
     ::setenv("LD_PRELOAD", (preload + (others == nullptr ? "" : ":" + std::string(others))).c_str(),
              1);
@@ -53,6 +59,29 @@ std::string wrong_end(int status) {
     return "the workload exited with code " + std::to_string(WEXITSTATUS(status));
 }
 
+// It is silent while a recording is short, or does not grow.
+class RecordingProgress {
+  public:
+    explicit RecordingProgress(const Notes& notes) : path_(notes.path_of(kRecordingNote)) {}
+
+    void update() {
+        using std::chrono::seconds;
+        const auto time = std::chrono::floor<seconds>(std::chrono::steady_clock::now() - begin_);
+        if (time == std::exchange(time_, time)) return;
+        const uint64_t events = RecordingHeader::of(os::File::open_quietly(path_)).events;
+        if (events != std::exchange(events_, events))
+            line_.by_now("recording: " + std::to_string(events) + " stores, flushes and fences, " +
+                         std::to_string(time.count()) + " s");
+    }
+
+  private:
+    const std::string path_;
+    const std::chrono::steady_clock::time_point begin_ = std::chrono::steady_clock::now();
+    std::chrono::seconds time_{0};
+    uint64_t events_ = 0;
+    bench::TerminalProgress line_;
+};
+
 std::string wait_for(pid_t first, const LeftoverProcesses& processes, const Recorded& program) {
     using Clock = std::chrono::steady_clock;
     constexpr std::chrono::seconds kSilence(5);
@@ -60,7 +89,10 @@ std::string wait_for(pid_t first, const LeftoverProcesses& processes, const Reco
     std::optional<Clock::time_point> told_at;
     // A recovery still runs after a signal that has ended the workload.
     const int earlier_signals = program.waits_for_descendants ? 0 : Interruption::signals_so_far();
+    std::optional<RecordingProgress> progress;
+    if (program.waits_for_descendants) progress.emplace(program.notes);
     for (std::optional<int> status;; ::usleep(status ? 10'000 : 1000)) {
+        if (progress) progress->update();
         if (int now = 0; !status && ::waitpid(first, &now, WNOHANG) == first) status = now;
         // A tracer stays until all processes have ended.
         const auto noted = program.notes.read(kStatusNote);
@@ -126,6 +158,7 @@ std::string RunRequest::command_of(const std::string& line, size_t violation) co
     if (of_file && options.sector_bytes != RunRequest().options.sector_bytes)
         text += " --sector-bytes " + std::to_string(options.sector_bytes);
     if (of_file && !options.replies_acknowledge) text += " --printed-only";
+    if (traces_calls_only) text += " --calls-only";
     text += workload.empty() ? "" : " --";
     for (const std::string& word : workload) text += " " + shell_word(word);
     return text;
@@ -137,12 +170,7 @@ Result<std::string> record(const Recorded& program) {
     Recorded preloaded = program, traced = program;
     preloaded.become = [&] { become_recorded(program, *preload); };
     traced.become = [&] { watch_workload(preloaded.become, program.file, program.notes); };
-    if (program.is_traced) {
-        if (auto ending = run_to_end(traced); !program.notes.read(kUntracedNote)) return ending;
-        for (const char* note : {kObservationsNote, kStatusNote}) program.notes.take(note);
-        program.notes.write(kOutputNote);
-    }
-    return run_to_end(preloaded);
+    return run_to_end(program.is_traced ? traced : preloaded);
 }
 
 Result<std::string> run_to_end(const Recorded& program) {

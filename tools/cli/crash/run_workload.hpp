@@ -13,6 +13,12 @@
 
 namespace cinnabar::tool {
 
+#ifdef CINNABAR_WITH_INSTRUCTIONS
+inline constexpr bool kCanTraceInstructions = true;
+#else
+inline constexpr bool kCanTraceInstructions = false;
+#endif
+
 // What the command line asks for.
 struct RunRequest {
     std::string file;  // Either this or the directory is set.
@@ -24,6 +30,7 @@ struct RunRequest {
     std::string replay;
     std::string replayed_file;
     std::vector<std::string> workload;
+    bool traces_calls_only = false;  // As for kCallsOnlyVariable.
     // A file uses only the sector size, the two time limits, `replies_acknowledge` and `search`.
     crash::DirectoryOptions options;
 
@@ -50,6 +57,7 @@ struct Recorded {
     // Otherwise its other processes are killed when the first one ends.
     bool waits_for_descendants = false;
     bool is_traced = false;  // See workload_watcher.hpp.
+    bool traces_calls_only = false;
 };
 
 // Returns how the program has ended, if not well: "the workload died: Killed". All its processes

@@ -4,6 +4,8 @@
 #include <unistd.h>
 
 #include <filesystem>
+#include <set>
+#include <sstream>
 
 #include "crashkit/crash/file_before.hpp"
 #include "os/file.hpp"
@@ -16,6 +18,17 @@ constexpr size_t kSideFilesNamed = 3;
 
 bool is_open_as(int descriptor, const struct stat& file) {
     return os::is_same_file(os::File(descriptor, {}).status(), file);
+}
+
+std::optional<crash::Remark> remark_on(const std::set<std::string>& paths, const char* rule) {
+    std::string names;
+    size_t count = 0;
+    for (const std::string& path : paths)
+        if (++count <= kSideFilesNamed) names += (count == 1 ? "'" : ", '") + path + "'";
+    if (count == 0) return std::nullopt;
+    if (count > kSideFilesNamed)
+        names += " and " + std::to_string(count - kSideFilesNamed) + " more";
+    return crash::Remark{rule, names, 1};
 }
 
 }  // namespace
@@ -42,20 +55,27 @@ std::map<std::string, SideFiles::Version> SideFiles::list() const {
 }
 
 std::optional<crash::Remark> SideFiles::remark(const std::string& mapped) const {
-    std::string names;
-    size_t count = 0;
+    std::set<std::string> changed;
     for (const auto& [path, version] : list()) {
         const auto before = before_.find(path);
-        if (path == mapped || (before != before_.end() && before->second == version)) continue;
-        if (++count <= kSideFilesNamed) names += (count == 1 ? "'" : ", '") + path + "'";
+        if (path != mapped && (before == before_.end() || before->second != version))
+            changed.insert(path);
     }
-    if (count == 0) return std::nullopt;
-    if (count > kSideFilesNamed)
-        names += " and " + std::to_string(count - kSideFilesNamed) + " more";
-    return crash::Remark{
+    return remark_on(
+        changed,
         "other files changed during the run and are not crash-tested (--dir tests whole "
-        "directories)",
-        names, 1};
+        "directories)");
+}
+
+std::optional<crash::Remark> untested_mapped_files(const Notes& notes) {
+    const std::string tested = notes.read(kPathNote).value_or("");
+    std::istringstream list(notes.read(kMappedFilesNote).value_or(""));
+    std::set<std::string> others;
+    for (std::string path; std::getline(list, path, '\0');)
+        if (const auto status = os::status_of(path);
+            status && !os::is_same_file(status, os::status_of(tested)))
+            others.insert(path);
+    return remark_on(others, "a second mapped file was not tested, and needs a run of its own");
 }
 
 }  // namespace cinnabar::tool

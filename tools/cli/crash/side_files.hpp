@@ -10,8 +10,12 @@
 #include <tuple>
 
 #include "cinnabar/crash.hpp"
+#include "preload/notes.hpp"
 
 namespace cinnabar::tool {
+
+// Names the other files that the workload has mapped for writing and has left behind, anywhere.
+std::optional<crash::Remark> untested_mapped_files(const Notes& notes);
 
 class SideFiles {
   public:

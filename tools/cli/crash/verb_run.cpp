@@ -184,12 +184,13 @@ constexpr const char* kMore =
     "directory. A client's output counts from the server's reply that led to it. If CMD changes\n"
     "its image, it is crash-tested too. The rest of this text concerns --file.\n\n"
     "Requirements for the workload:\n"
-    "- It maps the file and makes data durable with libpmem, msync, fsync or fdatasync. The\n"
-    "  order of the stores between two such calls is not traced, so any subset may survive:\n"
-    "  of 8-byte words once the workload flushes with libpmem, and of sectors otherwise.\n"
-    "- It is dynamically linked, stores from one thread, and ends by calling exit.\n"
+    "- It maps the file and makes data durable with its own flush instructions (x86-64),\n"
+    "  libpmem2, libpmem, msync, fsync or fdatasync. With the first two, each store is traced.\n"
+    "  Otherwise any subset of the stores between two calls may survive: of 8-byte words once\n"
+    "  the workload flushes with libpmem, and of sectors otherwise.\n"
+    "- It is dynamically linked, and ends by calling exit.\n"
     "- Only one of its programs maps the file. A second one is an error.\n"
-    "If CMD writes to the image with libpmem or msync, it is crash-tested too.\n"
+    "If CMD writes to the image and flushes it, it is crash-tested too.\n"
     "The workload is recorded until all of its processes have exited, and is then searched. If it\n"
     "dies, calls _exit or times out, what it did until then is searched. A signal during the\n"
     "search reports the results so far. Fixes are tried on the recording.\n\n"
@@ -239,6 +240,9 @@ CLI::Option* add_target_options(CLI::App& app, RunRequest& verb) {
         ->excludes(directory)
         ->check(not_empty())
         ->type_name("PATH");
+    app.add_flag("--calls-only", verb.traces_calls_only,
+                 "With --file: follow libpmem and msync, but not the program's own instructions")
+        ->excludes(directory);
     const auto set_model = [&verb](const std::string& name) {
         verb.options.model = name == "ext4" ? crash::FileModel::ext4 : crash::FileModel::posix;
     };

@@ -13,12 +13,12 @@
 #include <filesystem>
 #include <set>
 
-#include "crashkit/crash/events.hpp"
 #include "crashkit/crash/file_before.hpp"
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/paths.hpp"
 #include "crashkit/directory/record/replies.hpp"
 #include "crashkit/directory/record/tracer.hpp"
+#include "preload/recording_file.hpp"
 
 namespace cinnabar::tool {
 
@@ -112,22 +112,28 @@ class ObservationWriter {
     std::set<std::pair<std::string, bool>> lost_;
 };
 
-// Each event that the preloaded library writes is a step of the logical clocks.
+// The events that the preloaded library writes between two system calls are a step of the logical
+// clocks.
 class WorkloadWatcher final : public traced::Observer {
   public:
     WorkloadWatcher(const std::string& file, const Notes& notes)
         : notes_{std::filesystem::canonical(notes.prefix).native() + "/"}, observations_(notes) {
-        events_.root = crash::without_links(file);
+        steps_.root = crash::without_links(file);
     }
 
     bool should_run_untraced() const { return first_process_ == 0 || is_untraceable_; }
 
   private:
-    enum class Target : uint8_t { other, recording, output, side_file };
+    enum class Target : uint8_t { other, output, side_file };
 
     Next begin(const FileCall& call) override {
         if (first_process_ == 0) first_process_ = call.thread;
-        if (call.verb == Verb::open && events_.calls.empty()) give_up_if_untraceable(call.thread);
+        if (call.verb == Verb::open) give_up_if_untraceable(call.thread);
+        if (writer_ == 0 && call.verb == Verb::map && call.path == notes_.path_of(kRecordingNote)) {
+            writer_ = traced::ancestry_of(call.thread).process;
+            recording_ = os::File::open_quietly(call.path);
+        }
+        catch_up();
         if (replies_.should_postpone(call)) return Next::postpone;
         const Target target = target_of(call);
         if (target == Target::other || target == Target::side_file)
@@ -139,24 +145,28 @@ class WorkloadWatcher final : public traced::Observer {
 
     void end(const FileCall& call, std::optional<int64_t> result) override {
         const Target target = target_of(call);
+        if (target == Target::other) catch_up();
         if (target == Target::other) return replies_.end(call, result);
         if (!result || *result < 0) return;
-        if (target == Target::recording) return add_event(call);
         const auto length = static_cast<uint64_t>(*result);
         const traced::Replies::Date date = replies_.date_output(call);
         if (target == Target::side_file)
-            return observations_.after_change(call, date.calls, length);
-        observations_.add({.date = date.calls,
+            return observations_.after_change(call, events_at_step_.at(date.calls), length);
+        observations_.add({.date = events_at_step_.at(date.calls),
                            .bytes = bytes_at(call.path, call.offset, length).value_or(""),
-                           .is_dated_back = date.calls < events_.calls.size()});
+                           .is_dated_back = date.calls < steps_.calls.size()});
         if (date.may_hide_early_reply) observations_.add({Observation::Kind::hidden_reply});
     }
 
     void output(std::string_view /*bytes*/) override {}
     void before_signal(int signal) override {
-        if (signal != SIGCHLD && signal != SIGURG) replies_.note_signal();
+        // The preloaded library traces instructions with SIGSEGV.
+        if (signal == SIGCHLD || signal == SIGURG || signal == SIGSEGV) return;
+        catch_up();
+        replies_.note_signal();
     }
     void thread_ended(pid_t thread) override {
+        catch_up();
         replies_.thread_ended(thread);
         if (thread == first_process_) notes_.write(kStatusNote);
     }
@@ -169,11 +179,9 @@ class WorkloadWatcher final : public traced::Observer {
     }
 
     Target target_of(const FileCall& call) const {
-        if (call.verb == Verb::write && call.path == notes_.path_of(kRecordingNote))
-            return Target::recording;
         if (call.verb == Verb::write && call.path == notes_.path_of(kOutputNote))
             return Target::output;
-        const bool is_side_file = changes_regular_file(call) && call.path != events_.root &&
+        const bool is_side_file = changes_regular_file(call) && call.path != steps_.root &&
                                   !call.path.starts_with(notes_.prefix) &&
                                   !call.path.starts_with("/proc/") &&
                                   !call.path.starts_with("/sys/");
@@ -184,27 +192,34 @@ class WorkloadWatcher final : public traced::Observer {
     // directory. The preloaded library opens it in every process, with these flags.
     FileCall as_replies_see(FileCall call) const {
         constexpr uint64_t kOwnFlags = O_NONBLOCK | O_CLOEXEC | O_NOCTTY;
-        if (call.verb == Verb::open && call.path == events_.root &&
+        if (call.verb == Verb::open && call.path == steps_.root &&
             (call.flags & kOwnFlags) != kOwnFlags)
             call.path += "/content";
         return call;
     }
 
-    // An encoded event begins with its length and its kind.
-    void add_event(const FileCall& write) {
-        using Kind = crash::Event::Kind;
-        const auto kind =
-            os::File::open_quietly(write.path).read_value<Kind>(write.offset + sizeof(size_t));
-        if (kind == Kind::fence || kind == Kind::sync)
-            events_.syncs.emplace_back().time = traced::time_of(events_.calls.size());
-        events_.calls.emplace_back();
-        replies_.note_recorded(write.thread);
+    // Makes up to two steps of the events that were recorded since the last look.
+    void catch_up() {
+        if (writer_ == 0) return;
+        const auto header = RecordingHeader::of(recording_);
+        const auto step_to = [this](uint64_t events, bool is_sync) {
+            if (events <= events_at_step_.back()) return;
+            if (is_sync) steps_.syncs.emplace_back().time = traced::time_of(steps_.calls.size());
+            steps_.calls.emplace_back();
+            events_at_step_.push_back(events);
+            replies_.note_recorded(writer_);
+        };
+        step_to(header.until_durable, true);
+        step_to(header.events, false);
     }
 
     const Notes notes_;
     ObservationWriter observations_;
-    traced::Recording events_{512};  // It has no sectors, and its calls are empty.
-    traced::Replies replies_{events_};
+    traced::Recording steps_{512};  // It has no sectors, and its calls are empty.
+    traced::Replies replies_{steps_};
+    std::vector<uint64_t> events_at_step_{0};
+    os::File recording_;
+    pid_t writer_ = 0;  // The process that writes the recording.
     pid_t first_process_ = 0;
     bool is_untraceable_ = false;
 };

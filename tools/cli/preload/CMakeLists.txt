@@ -1,15 +1,31 @@
 # What `cinnabar crash run` preloads into a workload: the interposer, which writes a recording.
 # Only the functions that it replaces are visible, so a workload may link the kit itself.
-set(interposer ${cinnabar_SOURCE_DIR}/engine/crashkit/crash)
-add_library(cinnabar_crash_preload MODULE preload.cpp transactions.cpp ${interposer}/foreign.cpp
-            ${interposer}/interpose.cpp)
+set(interposer call_places.cpp candidate_files.cpp foreign.cpp interpose.cpp process_mappings.cpp
+               recording_lock.cpp)
+list(TRANSFORM interposer PREPEND ${cinnabar_SOURCE_DIR}/engine/crashkit/crash/)
+add_library(cinnabar_crash_preload MODULE allocator.cpp preload.cpp recording_file.cpp
+            transactions.cpp ${interposer})
+set_source_files_properties(allocator.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 set_target_properties(cinnabar_crash_preload PROPERTIES CXX_VISIBILITY_PRESET hidden)
 target_include_directories(cinnabar_crash_preload PRIVATE ${cinnabar_SOURCE_DIR}/engine
-                           ${PMEMOBJ_INCLUDE_DIRS})
+                           ${cinnabar_SOURCE_DIR}/tools/cli ${PMEMOBJ_INCLUDE_DIRS})
 target_link_options(cinnabar_crash_preload PRIVATE -Wl,--exclude-libs,ALL -Wl,--as-needed
-                    -Wl,--no-undefined)
+                    -Wl,--no-undefined -Wl,-z,now -static-libstdc++
+                    -Wl,--version-script=${CMAKE_CURRENT_SOURCE_DIR}/exports.map)
 target_link_libraries(cinnabar_crash_preload PRIVATE cinnabar_crash PkgConfig::PMEM cinnabar_flags
                       Threads::Threads ${CMAKE_DL_LIBS})
+if(CINNABAR_ZYDIS)
+    set(instructions breakpoints.cpp code_scanner.cpp fault_signal.cpp guarded_mappings.cpp
+                     instruction.cpp instruction_places.cpp instruction_tracer.cpp registers.cpp
+                     traced_calls.cpp)
+    list(TRANSFORM instructions PREPEND instructions/)
+    target_sources(cinnabar_crash_preload PRIVATE ${instructions})
+    target_link_libraries(cinnabar_crash_preload PRIVATE ${CINNABAR_ZYDIS})
+    target_compile_definitions(cinnabar_crash_preload PRIVATE CINNABAR_WITH_INSTRUCTIONS)
+    # A signal handler uses thread-local variables. Fortified headers would define read().
+    target_compile_options(cinnabar_crash_preload PRIVATE -ftls-model=initial-exec
+                           -U_FORTIFY_SOURCE)
+endif()
 if(CINNABAR_INSTALL)
     install(TARGETS cinnabar_crash_preload LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR}/cinnabar
             COMPONENT tools)

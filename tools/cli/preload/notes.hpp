@@ -13,6 +13,8 @@ namespace cinnabar::tool {
 inline constexpr const char* kFileVariable = "CINNABAR_CRASH_FILE";
 inline constexpr const char* kNotesVariable = "CINNABAR_CRASH_NOTES";
 inline constexpr const char* kSectorVariable = "CINNABAR_CRASH_SECTOR_BYTES";
+// If it is set, the program's own instructions are not traced.
+inline constexpr const char* kCallsOnlyVariable = "CINNABAR_CRASH_CALLS_ONLY";
 
 // The standard output of a workload.
 inline constexpr const char* kOutputNote = "acknowledged";
@@ -29,6 +31,10 @@ inline constexpr const char* kEnvironmentNote = "environment";
 inline constexpr const char* kTogetherNote = "together.txt";
 inline constexpr const char* kSecondNote = "second.txt";
 inline constexpr const char* kChildNote = "child.txt";
+// Why flushes or stores of the program may be missing from the recording.
+inline constexpr const char* kUnseenNote = "unseen.txt";
+// The files that any process has mapped for writing, with a zero byte after each path.
+inline constexpr const char* kMappedFilesNote = "mapped-files";
 
 struct Notes {
     std::string prefix;  // A folder, a slash, and perhaps the start of a name.

@@ -3,18 +3,26 @@
 // recording (notes.hpp).
 #include <fcntl.h>
 #include <sys/file.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <atomic>
 #include <cerrno>
+#include <climits>
 #include <cstdio>
 #include <cstdlib>
 #include <string>
 #include <utility>
 
 #include "crashkit/crash/foreign.hpp"
+#include "crashkit/crash/recording_lock.hpp"
 #include "notes.hpp"
+#include "recording_file.hpp"
+
+#ifdef CINNABAR_WITH_INSTRUCTIONS
+#include "instructions/instruction_tracer.hpp"
+#endif
 
 namespace cinnabar::tool {
 namespace {
@@ -34,16 +42,24 @@ std::string whole_environment() {
     return all;
 }
 
+crash::StoreTracer* new_tracer([[maybe_unused]] const Notes& notes) {
+#ifdef CINNABAR_WITH_INSTRUCTIONS
+    if (setting(kCallsOnlyVariable).empty()) return new InstructionTracer(notes);
+#endif
+    return new crash::StoreTracer;
+}
+
 // It is never destroyed, because a thread that outlives main() may still use it.
 class Preloaded {
   public:
-    Preloaded() : foreign_(file_, recorder_) { watch(); }
+    Preloaded() : tracer_(new_tracer(notes_)) { watch(); }
     // In the child of a process that has not used the file yet.
-    explicit Preloaded(const Preloaded* parent)
+    explicit Preloaded(Preloaded* parent)
         : file_(parent->file_),
           notes_(parent->notes_),
           sector_bytes_(parent->sector_bytes_),
-          foreign_(file_, recorder_, parent->foreign_) {
+          tracer_(parent->tracer_) {
+        foreign_.candidates().inherit(parent->foreign_.candidates());
         watch();
     }
 
@@ -52,7 +68,9 @@ class Preloaded {
 
     void finish() {
         std::fflush(stdout);
+        const crash::RecordingLock lock;
         foreign_.adopt();
+        tracer_->before_end();
         recorder_.end();
         foreign_.end();
         crash::Foreign::watch(nullptr);
@@ -61,8 +79,9 @@ class Preloaded {
   private:
     void watch() {
         foreign_.set_sector_bytes(sector_bytes_);
-        foreign_.claim_by([this] { return claim(); });
-        foreign_.on_child([this] { notes_.write(kChildNote); });
+        foreign_.listen({.claim = [this] { return claim(); },
+                         .on_child = [this] { notes_.write(kChildNote); },
+                         .on_mapping = [this](int file) { note_mapped_file(file); }});
         crash::Foreign::watch(&foreign_);
     }
 
@@ -74,8 +93,9 @@ class Preloaded {
             notes_.write(kTogetherNote);
             return false;
         }
-        is_recording_ = recording_.get(O_CREAT | O_EXCL) >= 0;
-        if (!is_recording_) errno == EEXIST ? notes_.write(kSecondNote) : give_up(recording_);
+        is_recording_ = recording_.create();
+        if (!is_recording_)
+            errno == EEXIST ? notes_.write(kSecondNote) : give_up(recording_.path());
         return is_recording_;
     }
 
@@ -84,11 +104,14 @@ class Preloaded {
         if (event.kind == Event::Kind::attach) {
             notes_.write(kPathNote, foreign_.mapped_path());
             notes_.write(kBeganNote, foreign_.began_with());
-            if (output_.get() >= 0)
+            output_descriptor_ = output_.get();
+            if (output_descriptor_ >= 0)
                 (void)explain::write_file(notes_.path_of(kEnvironmentNote),
                                           std::as_bytes(std::span(environment_)));
         }
-        if (event.kind > Event::Kind::content && event.kind < Event::Kind::problem)
+        if (event.kind > Event::Kind::content && event.kind < Event::Kind::problem &&
+            (!recorder_.knows_all_stores() || event.kind == Event::Kind::end ||
+             has_output_changed()))
             if (std::string bytes = new_output(); !bytes.empty())
                 append({.kind = Event::Kind::print, .bytes = std::move(bytes)});
         append(event);
@@ -98,8 +121,8 @@ class Preloaded {
     // command has no such file.
     std::string new_output() {
         constexpr size_t kTailBytes = 256;
-        const int file = output_.get();
-        if (file < 0 && errno != ENOENT) give_up(output_);
+        const int file = output_descriptor_ = output_.get();
+        if (file < 0 && errno != ENOENT) give_up(output_.path());
         const auto read_from = [file](size_t offset) {
             return explain::read_file({file, {}}, offset).value_or("");
         };
@@ -115,21 +138,32 @@ class Preloaded {
         return added;
     }
 
-    void append(const Event& event) {
-        const std::string bytes = encoded(event);
-        for (size_t done = 0; is_recording_ && done < bytes.size();) {
-            const int file = recording_.get();
-            const ssize_t part =
-                file < 0 ? -1
-                         : TEMP_FAILURE_RETRY(::write(file, &bytes[done], bytes.size() - done));
-            if (part <= 0) return give_up(recording_);
-            done += static_cast<size_t>(part);
-        }
+    // Unlike a read, this call does not stop for the workload's tracer. It returns the file's size.
+    bool has_output_changed() {
+        int size = 0;
+        return output_descriptor_ >= 0 && (::ioctl(output_descriptor_, FIONREAD, &size) != 0 ||
+                                           static_cast<size_t>(size) != printed_);
     }
 
-    void give_up(const KeptFile& failed) {
-        std::perror(("cinnabar: " + failed.path()).c_str());
-        if (is_recording_.exchange(false)) (void)::ftruncate(recording_.get(), 0);
+    // It allocates nothing, because the caller may be the program's allocator.
+    void note_mapped_file(int file) const {
+        std::array<char, 48> link = {};
+        std::array<char, PATH_MAX> path = {};
+        std::snprintf(link.data(), link.size(), "/proc/thread-self/fd/%d", file);
+        const ssize_t length = ::readlink(link.data(), path.data(), path.size() - 1);
+        const os::Descriptor note(
+            ::open(mapped_files_.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600));
+        if (length > 0)
+            std::ignore = ::write(note.get(), path.data(), static_cast<size_t>(length) + 1);
+    }
+
+    void append(const Event& event) {
+        if (is_recording_ && !recording_.append(event)) give_up(recording_.path());
+    }
+
+    void give_up(const std::string& path) {
+        std::perror(("cinnabar: " + path).c_str());
+        if (is_recording_.exchange(false)) recording_.discard();
     }
 
     const pid_t process_ = ::getpid();
@@ -137,13 +171,16 @@ class Preloaded {
     const Notes notes_{setting(kNotesVariable)};
     const uint64_t sector_bytes_ = std::strtoull(setting(kSectorVariable).c_str(), nullptr, 10);
     const std::string environment_ = whole_environment();
-    KeptFile recording_{notes_.path_of(kRecordingNote), O_WRONLY | O_APPEND};
+    const std::string mapped_files_ = notes_.path_of(kMappedFilesNote);
+    RecordingWriter recording_{notes_.path_of(kRecordingNote)};
     KeptFile output_{notes_.path_of(kOutputNote), O_RDONLY};
+    int output_descriptor_ = -1;
     std::atomic<bool> is_recording_ = false;
     size_t printed_ = 0;  // the length of that file
     std::string tail_;    // its last bytes
     crash::Recorder recorder_{[this](const Event& event) { record(event); }};
-    crash::Foreign foreign_;
+    crash::StoreTracer* const tracer_;
+    crash::Foreign foreign_{file_, recorder_, tracer_};
 };
 
 Preloaded* the_preloaded = nullptr;

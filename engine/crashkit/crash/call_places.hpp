@@ -1,0 +1,28 @@
+// Names the calls that a workload makes to libpmem, such as "pmem_persist by queue+0x126c".
+#pragma once
+
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace cinnabar::crash {
+
+// A call of one of libpmem's functions, or of msync or fsync.
+struct Call {
+    const char* function;
+    const void* from;  // Its return address.
+
+    bool is_sync() const { return std::string_view(function).ends_with("sync"); }
+};
+
+class CallPlaces {
+  public:
+    // The calling thread is in that call.
+    const std::string& of(const Call& call);
+
+  private:
+    std::map<std::vector<void*>, std::string> by_stack_;
+};
+
+}  // namespace cinnabar::crash

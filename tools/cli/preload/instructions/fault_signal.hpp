@@ -1,0 +1,19 @@
+// Shares SIGSEGV with the workload. The workload sets and reads its own action as usual, and gets
+// every signal that is not the tracer's. It cannot block the signal, because the kernel kills a
+// process that faults then.
+#pragma once
+
+#include <ucontext.h>
+
+#include <csignal>
+
+namespace cinnabar::tool {
+
+// It returns whether the fault was the tracer's. It is not called before catch_faults().
+using FaultHandler = bool (*)(const siginfo_t& signal, ucontext_t& context);
+void set_fault_handler(FaultHandler handler);
+
+// Installs the handler, unless that is done. The caller holds the RecordingLock.
+void catch_faults();
+
+}  // namespace cinnabar::tool

@@ -1,0 +1,44 @@
+// The traced stores since the last call of libpmem, while it is still open whether the program ever
+// flushes by an instruction of its own.
+#pragma once
+
+#include <algorithm>
+
+#include "crashkit/crash/recorder.hpp"
+
+namespace cinnabar::tool {
+
+class HeldStores {
+  public:
+    struct Store {
+        std::string file;
+        uint64_t offset = 0;
+        std::vector<std::byte> before;
+        std::vector<std::byte> after;
+        crash::Recorder::Kind kind = {};
+        const std::string* place = nullptr;
+    };
+
+    void add(Store store) { stores_.push_back(std::move(store)); }
+    // The recorder will find them by comparing, in an unknown order. It must be called whenever a
+    // store may have been missed.
+    void clear() { stores_.clear(); }
+
+    // Records whatever preceded the held stores to the file, and then these in their order.
+    void record(crash::Recorder& recorder, const std::string& file, const std::string& place) {
+        std::vector<std::byte> image(recorder.memory().begin(), recorder.memory().end());
+        std::erase_if(stores_, [&](const Store& one) {
+            return one.file != file || one.offset + one.before.size() > image.size();
+        });
+        for (size_t index = stores_.size(); index-- > 0;)
+            std::ranges::copy(stores_[index].before, &image[stores_[index].offset]);
+        recorder.compare_with(image, place);
+        for (const Store& one : std::exchange(stores_, {}))
+            recorder.instruction_stored(one.offset, one.after, one.kind, *one.place);
+    }
+
+  private:
+    std::vector<Store> stores_;
+};
+
+}  // namespace cinnabar::tool

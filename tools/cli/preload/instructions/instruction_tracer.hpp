@@ -1,0 +1,74 @@
+// Records the workload's own flushes, fences and stores. Flushes and fences have breakpoints, and
+// stores fault on guarded mappings. The signal handler executes and records each of them under the
+// RecordingLock, so the recording has the true order of all threads.
+//
+// Many programs have a flush somewhere in their code, and never execute it. So there are stages:
+//   1. While no loaded code has a flush or a non-temporal store, nothing is guarded.
+//   2. Then stores are traced, but only held. Each call of libpmem or msync drops them, and is
+//      recorded as in the first stage. A budget bounds the time that this can waste.
+//   3. From the first such instruction on the file, every store is recorded. The recorder no longer
+//      compares the file at each call.
+//
+// A process has one tracer, which is never destroyed.
+#pragma once
+
+#include "breakpoints.hpp"
+#include "crashkit/crash/foreign.hpp"
+#include "guarded_mappings.hpp"
+#include "held_stores.hpp"
+#include "instruction_places.hpp"
+#include "preload/notes.hpp"
+
+namespace cinnabar::tool {
+
+class InstructionTracer final : public crash::StoreTracer {
+  public:
+    explicit InstructionTracer(Notes notes);
+
+    // Returns null until the file is mapped, and for the tester's own calls. The functions from
+    // here to the overrides take the lock themselves.
+    static InstructionTracer* for_workload();
+    bool guards(AddressRange range) const;
+    // `change` unmaps, moves or protects the range.
+    void change_mappings(AddressRange range, const std::function<void()>& change);
+    void after_load();
+    void after_making_executable(AddressRange range);
+    // It is cheap unless the thread has a flush to complete.
+    void fence(const char* what);
+
+    void after_mapping(void* at, size_t length, bool is_candidate) override;
+    void before_call(const crash::Call& call, const std::string& place) override;
+    void after_call() override;
+    void before_end() override;
+    std::optional<uint64_t> offset_of(const void* at, size_t length) override;
+    void* alias_of(const void* at, size_t length) override;
+
+  private:
+    bool on_fault(const siginfo_t& signal, ucontext_t& context);
+    void on_breakpoint(const Instruction& instruction, mcontext_t& context, bool is_workload);
+    bool on_store(uintptr_t address, mcontext_t& context, bool is_workload);
+    void flush(const Instruction& instruction, const mcontext_t& context);
+    void store(const Instruction& instruction, mcontext_t& context, bool is_workload);
+    std::optional<uint64_t> record_all_from(AddressRange range, const std::string& place);
+    void guard();
+    void suspend();
+    void after_unguarded_stores(const std::string& place);
+    void doubt(const std::string& reason);
+
+    const Notes notes_;
+    std::atomic<bool> is_file_mapped_ = false;
+    Breakpoints breakpoints_;
+    GuardedMappings mappings_;
+    bool is_guarding_ = false;
+    InstructionPlaces places_;
+    std::map<uintptr_t, std::optional<Instruction>> stores_;  // By their address.
+    HeldStores held_;
+    uint64_t held_budget_;
+    crash::Recorder* recorder_ = nullptr;  // These two are set in the third stage.
+    std::string file_;
+    // Whether the program has only synced, in which case a flush that it may have means nothing.
+    std::optional<bool> is_on_disk_;
+    bool has_doubt_ = false;
+};
+
+}  // namespace cinnabar::tool

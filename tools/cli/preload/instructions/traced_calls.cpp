@@ -1,0 +1,226 @@
+// The functions of the C library that the instruction tracer has to know of: those that change a
+// guarded mapping, make the kernel store to one, load code, or execute a locked instruction.
+#include <pthread.h>
+#include <semaphore.h>
+#include <sys/mman.h>
+#include <sys/random.h>
+#include <sys/single_threaded.h>
+#include <sys/socket.h>
+#include <sys/uio.h>
+
+#include <cstdarg>
+#include <cstdio>
+
+#include "format/layout.hpp"
+#include "instruction_tracer.hpp"
+#include "next_function.hpp"
+
+namespace {
+
+using cinnabar::tool::AddressRange;
+using cinnabar::tool::InstructionTracer;
+
+bool is_guarded(void* at, size_t length) {
+    const InstructionTracer* tracer = InstructionTracer::for_workload();
+    return tracer != nullptr && tracer->guards(AddressRange::of(at, length));
+}
+
+auto changing_mappings(void* at, size_t length, const auto& change) {
+    if (!is_guarded(at, length)) return change();
+    decltype(change()) result = {};
+    InstructionTracer::for_workload()->change_mappings(AddressRange::of(at, length),
+                                                       [&] { result = change(); });
+    return result;
+}
+
+// The kernel would fail with EFAULT. So it fills a buffer, aligned for O_DIRECT, whose bytes are
+// then stored like any others.
+ssize_t read_through_buffer(std::span<const iovec> parts, const auto& read) {
+    constexpr size_t kAlignment = cinnabar::format::kPageBytes;
+    size_t length = 0;
+    for (const iovec& part : parts) length += part.iov_len;
+    std::vector<char> buffer(length + kAlignment);
+    char* from =
+        &buffer[kAlignment - 1 - (reinterpret_cast<uintptr_t>(buffer.data()) - 1) % kAlignment];
+    const ssize_t result = read(iovec{from, length});
+    size_t left = result < 0 ? 0 : static_cast<size_t>(result);
+    for (const iovec& part : parts) {
+        const size_t count = std::min(left, part.iov_len);
+        std::copy_n(from, count, static_cast<char*>(part.iov_base));
+        from += count;
+        left -= count;
+    }
+    return result;
+}
+
+ssize_t reading(void* to, size_t length, const auto& read) {
+    if (!is_guarded(to, length)) return read(to);
+    const iovec whole{to, length};
+    return read_through_buffer({&whole, 1}, [&](iovec buffer) { return read(buffer.iov_base); });
+}
+
+ssize_t reading_parts(const iovec* first, int count, const auto& read) {
+    const std::span parts(first, static_cast<size_t>(std::max(count, 0)));
+    if (std::ranges::none_of(parts,
+                             [](iovec part) { return is_guarded(part.iov_base, part.iov_len); }))
+        return read(first, count);
+    return read_through_buffer(parts, [&](iovec buffer) { return read(&buffer, 1); });
+}
+
+void note_locked_instruction(const char* function) {
+    if (InstructionTracer* tracer = InstructionTracer::for_workload()) tracer->fence(function);
+}
+
+// glibc omits the lock prefix until there is a second thread.
+void note_mutex(const char* function) {
+    if (__libc_single_threaded == 0) note_locked_instruction(function);
+}
+
+}  // namespace
+
+#pragma GCC visibility push(default)
+extern "C" {
+
+// Each library calls this hook of the profiler before its constructors. Replacing dlopen instead
+// would change the directories that it searches, which depend on its caller.
+// NOLINTNEXTLINE(bugprone-reserved-identifier,readability-identifier-naming)
+void __gmon_start__() {
+    if (InstructionTracer* tracer = InstructionTracer::for_workload()) tracer->after_load();
+}
+
+int munmap(void* addr, size_t len) noexcept {
+    const auto next = NEXT_FUNCTION(munmap);
+    return changing_mappings(addr, len, [&] { return next(addr, len); });
+}
+
+int mprotect(void* addr, size_t len, int prot) noexcept {
+    const auto next = NEXT_FUNCTION(mprotect);
+    const int result = changing_mappings(addr, len, [&] { return next(addr, len, prot); });
+    InstructionTracer* tracer = InstructionTracer::for_workload();
+    if (tracer != nullptr && result == 0 && (prot & PROT_EXEC) != 0)
+        tracer->after_making_executable(AddressRange::of(addr, len));
+    return result;
+}
+
+void* mremap(void* addr, size_t old_len, size_t new_len, int flags, ...) noexcept {
+    va_list list;
+    va_start(list, flags);
+    void* const to = (flags & MREMAP_FIXED) != 0 ? va_arg(list, void*) : nullptr;
+    va_end(list);
+    const auto next = NEXT_FUNCTION(mremap);
+    return changing_mappings(addr, std::max(old_len, new_len),
+                             [&] { return next(addr, old_len, new_len, flags, to); });
+}
+
+// Some advice needs a writable mapping.
+int madvise(void* addr, size_t len, int advice) noexcept {
+    const auto next = NEXT_FUNCTION(madvise);
+    if (advice != MADV_POPULATE_WRITE && advice != MADV_REMOVE) return next(addr, len, advice);
+    return changing_mappings(addr, len, [&] { return next(addr, len, advice); });
+}
+
+ssize_t read(int fd, void* buf, size_t nbytes) {
+    return reading(buf, nbytes, [&](void* to) { return NEXT_FUNCTION(read)(fd, to, nbytes); });
+}
+
+ssize_t pread(int fd, void* buf, size_t nbytes, off_t offset) {
+    return reading(buf, nbytes,
+                   [&](void* to) { return NEXT_FUNCTION(pread)(fd, to, nbytes, offset); });
+}
+
+ssize_t pread64(int fd, void* buf, size_t nbytes, off64_t offset) {
+    return reading(buf, nbytes,
+                   [&](void* to) { return NEXT_FUNCTION(pread64)(fd, to, nbytes, offset); });
+}
+
+ssize_t readv(int fd, const struct iovec* iovec, int count) {
+    return reading_parts(iovec, count,
+                         [&](auto* to, int parts) { return NEXT_FUNCTION(readv)(fd, to, parts); });
+}
+
+ssize_t preadv(int fd, const struct iovec* iovec, int count, off_t offset) {
+    return reading_parts(iovec, count, [&](auto* to, int parts) {
+        return NEXT_FUNCTION(preadv)(fd, to, parts, offset);
+    });
+}
+
+ssize_t preadv64(int fd, const struct iovec* iovec, int count, off64_t offset) {
+    return preadv(fd, iovec, count, offset);
+}
+
+ssize_t recv(int fd, void* buf, size_t n, int flags) {
+    return reading(buf, n, [&](void* to) { return NEXT_FUNCTION(recv)(fd, to, n, flags); });
+}
+
+ssize_t recvfrom(int fd, void* buf, size_t n, int flags, sockaddr* addr, socklen_t* addr_len) {
+    return reading(buf, n, [&](void* to) {
+        return NEXT_FUNCTION(recvfrom)(fd, to, n, flags, addr, addr_len);
+    });
+}
+
+ssize_t recvmsg(int fd, struct msghdr* message, int flags) {
+    const auto receive = [&](const iovec* to, int parts) {
+        iovec* const own = std::exchange(message->msg_iov, const_cast<iovec*>(to));
+        const size_t count = std::exchange(message->msg_iovlen, static_cast<size_t>(parts));
+        const ssize_t result = NEXT_FUNCTION(recvmsg)(fd, message, flags);
+        message->msg_iov = own;
+        message->msg_iovlen = count;
+        return result;
+    };
+    return reading_parts(message->msg_iov, static_cast<int>(message->msg_iovlen), receive);
+}
+
+ssize_t getrandom(void* buffer, size_t length, unsigned flags) {
+    return reading(buffer, length,
+                   [&](void* to) { return NEXT_FUNCTION(getrandom)(to, length, flags); });
+}
+
+size_t fread(void* ptr, size_t size, size_t n, FILE* stream) {
+    const ssize_t bytes = reading(ptr, size * n, [&](void* to) {
+        return static_cast<ssize_t>(NEXT_FUNCTION(fread)(to, 1, size * n, stream));
+    });
+    return size == 0 ? 0 : static_cast<size_t>(bytes) / size;
+}
+
+int pthread_mutex_lock(pthread_mutex_t* mutex) noexcept {
+    note_mutex(__func__);
+    return NEXT_FUNCTION(pthread_mutex_lock)(mutex);
+}
+
+int pthread_mutex_trylock(pthread_mutex_t* mutex) noexcept {
+    note_mutex(__func__);
+    return NEXT_FUNCTION(pthread_mutex_trylock)(mutex);
+}
+
+int pthread_mutex_unlock(pthread_mutex_t* mutex) noexcept {
+    note_mutex(__func__);
+    return NEXT_FUNCTION(pthread_mutex_unlock)(mutex);
+}
+
+int pthread_rwlock_rdlock(pthread_rwlock_t* rwlock) noexcept {
+    note_locked_instruction(__func__);
+    return NEXT_FUNCTION(pthread_rwlock_rdlock)(rwlock);
+}
+
+int pthread_rwlock_wrlock(pthread_rwlock_t* rwlock) noexcept {
+    note_locked_instruction(__func__);
+    return NEXT_FUNCTION(pthread_rwlock_wrlock)(rwlock);
+}
+
+int pthread_rwlock_unlock(pthread_rwlock_t* rwlock) noexcept {
+    note_locked_instruction(__func__);
+    return NEXT_FUNCTION(pthread_rwlock_unlock)(rwlock);
+}
+
+int pthread_spin_lock(pthread_spinlock_t* lock) noexcept {
+    note_locked_instruction(__func__);
+    return NEXT_FUNCTION(pthread_spin_lock)(lock);
+}
+
+int sem_post(sem_t* sem) noexcept {
+    note_locked_instruction(__func__);
+    return NEXT_FUNCTION(sem_post)(sem);
+}
+
+}  // extern "C"
+#pragma GCC visibility pop
