@@ -101,7 +101,7 @@ set(cost_long 1000)
 set(folders base os wait locks format medium pool log raft node services backup ipc crashkit/sim
     bench property commit verify/commit verify/session verify/log crashkit/crash crashkit/directory
     bindings libraft fuzz)
-list(APPEND folders verify/raft cli)
+list(APPEND folders verify/raft cli crashkit/instructions)
 if(CINNABAR_SANITIZE MATCHES fuzzer)
     set(folders fuzz)
 endif()
@@ -115,7 +115,7 @@ if(CMAKE_CROSSCOMPILING)
 endif()
 if(CINNABAR_PROCESSOR STREQUAL "aarch64")
     # These execute x86 instructions, or start an x86 kernel.
-    list(REMOVE_ITEM folders verify/log crashkit/crash crashkit/directory dax)
+    list(REMOVE_ITEM folders verify/log crashkit/crash crashkit/directory crashkit/instructions dax)
     list(APPEND folders aarch64)
 endif()
 foreach(folder IN LISTS folders)

@@ -1,0 +1,13 @@
+# `cinnabar crash run --file` on programs that flush by their own instructions. The scripts compile
+# those programs. A sanitizer cannot be preloaded.
+cinnabar_tests_start(cinnabar_program)
+
+if(NOT TARGET cinnabar_program OR NOT CINNABAR_ZYDIS OR CINNABAR_SANITIZE)
+    return()
+endif()
+foreach(part structures ways)
+    add_test(NAME instructions.${part}
+             COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${part}_test.py)
+    set_tests_properties(instructions.${part} PROPERTIES LABELS crash TIMEOUT 1200
+                         ENVIRONMENT "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>")
+endforeach()

@@ -1,0 +1,50 @@
+"""What the tests of inline flushes share: a folder, compilers, and runs of the crash tester."""
+import os
+import shutil
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+PROGRAM = os.environ["CINNABAR_PROGRAM"]
+HERE = Path(__file__).resolve().parent
+REPOSITORY = HERE.parents[2]
+IS_FULL = os.environ.get("CINNABAR_TEST_FULL") == "1"
+BUILDS = [(compiler, level) for compiler in ("gcc", "clang") if shutil.which(compiler)
+          for level in ("-O0", "-O2")]
+OK, NO_VERDICT, IO, VIOLATION = 0, 1, 2, 8
+
+
+class InstructionRun(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        # Programs run from here, which /dev/shm may forbid.
+        folder = tempfile.TemporaryDirectory(prefix="cinnabar-instructions.")
+        cls.addClassCleanup(folder.cleanup)
+        cls.top = Path(folder.name).resolve()
+
+    def setUp(self):
+        folder = tempfile.TemporaryDirectory(prefix="cinnabar-instructions.", dir="/dev/shm")
+        self.addCleanup(folder.cleanup)
+        self.images = Path(folder.name, "images")
+        self.images.mkdir()
+        self.file = Path(folder.name, "pool")
+
+    @classmethod
+    def compile(cls, build, source, output, *options):
+        subprocess.run([*build, "-g", "-mclwb", "-pthread", f"-I{HERE}", source, "-o", output,
+                        *options], cwd=cls.top, check=True)
+
+    def command(self, workload, checker, *options):
+        self.file.unlink(missing_ok=True)
+        return [PROGRAM, "crash", "run", "--file", self.file, "--image-dir", self.images,
+                "--recover-cmd", checker, *options, "--", "sh", "-c",
+                "exec " + workload.replace("FILE", str(self.file))]
+
+    def crash(self, code, workload, checker, *options):
+        """Returns all that the tester has said."""
+        done = subprocess.run(self.command(workload, checker, *options), cwd=self.top, text=True,
+                              errors="replace", stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                              stderr=subprocess.STDOUT, timeout=600)
+        self.assertEqual(done.returncode, code, done.stdout)
+        return done.stdout

@@ -1,0 +1,74 @@
+// A queue in which one thread puts jobs with non-temporal stores, and another takes them and keeps
+// their results.
+//
+//   two_thread_queue insert FILE    prints "put N" and "took N" when they are durable
+//   two_thread_queue check FILE     reads those lines, and checks the queue
+#include <immintrin.h>
+#include <pthread.h>
+#include <sched.h>
+#include <string.h>
+
+#include "mapped_file.h"
+
+enum { kJobs = 4, kFileBytes = 4096 };
+
+struct line {
+    _Alignas(64) volatile long long word;
+};
+
+struct queue {
+    struct line put, taken;
+    struct line jobs[kJobs], results[kJobs];
+};
+
+// A locked instruction would be a fence, and would hide a missing one.
+static volatile long durable_jobs = 0;
+
+static void produce(struct queue* queue) {
+    for (long job = 0; job < kJobs; ++job) {
+        _mm_stream_si64((long long*)&queue->jobs[job].word, 100 + job);
+        _mm_sfence();
+        queue->put.word = job + 1;
+        _mm_clwb((void*)&queue->put);
+        _mm_mfence();
+        printf("put %ld\n", job + 1);
+        durable_jobs = job + 1;
+    }
+}
+
+static void* consume(void* argument) {
+    struct queue* queue = argument;
+    for (long job = 0; job < kJobs; ++job) {
+        while (durable_jobs <= job) sched_yield();
+        queue->results[job].word = 2 * queue->jobs[job].word;
+        _mm_clwb((void*)&queue->results[job]);
+        _mm_sfence();
+        queue->taken.word = job + 1;
+        _mm_clflush((void*)&queue->taken);
+        printf("took %ld\n", job + 1);
+    }
+    return NULL;
+}
+
+static int check(const struct queue* queue) {
+    if (queue->taken.word > queue->put.word) return puts("more jobs were taken than put"), 1;
+    for (long job = 0; job < queue->put.word; ++job)
+        if (queue->jobs[job].word != 100 + job) return puts("a job is counted and not there"), 1;
+    for (long job = 0; job < queue->taken.word; ++job)
+        if (queue->results[job].word != 2 * (100 + job)) return puts("a result is lost"), 1;
+    char verb[8];
+    for (long count = 0; scanf("%7s %ld", verb, &count) == 2;)
+        if (count > (strcmp(verb, "put") == 0 ? queue->put : queue->taken).word)
+            return printf("'%s %ld' is lost\n", verb, count), 1;
+    return 0;
+}
+
+int main(int argc, char** argv) {
+    require(argc == 3, "two arguments");
+    struct queue* queue = map_file(argv[2], kFileBytes);
+    if (strcmp(argv[1], "check") == 0) return check(queue);
+    pthread_t consumer = 0;
+    require(pthread_create(&consumer, NULL, consume, queue) == 0, "pthread_create");
+    produce(queue);
+    return pthread_join(consumer, NULL);
+}
