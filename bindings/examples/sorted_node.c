@@ -3,6 +3,7 @@
 //
 //   sorted_node insert FILE    prints each key when it is durable
 //   sorted_node check FILE     reads those keys, and looks for them in the node
+#define _DEFAULT_SOURCE  // NOLINT
 #include <fcntl.h>
 #include <immintrin.h>
 #include <stdio.h>

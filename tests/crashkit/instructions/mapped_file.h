@@ -1,6 +1,7 @@
 // What the programs in this folder share. The tests compile them, with gcc and with clang.
 #pragma once
 
+// NOLINTBEGIN(modernize-*): it is C.
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,3 +24,4 @@ static inline void* map_file(const char* path, size_t bytes) {
     close(file);
     return mapping;
 }
+// NOLINTEND(modernize-*)

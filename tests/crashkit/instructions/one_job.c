@@ -3,6 +3,7 @@
 //
 //   one_job WAY right|faulty FILE
 //   one_job check FILE
+#define _DEFAULT_SOURCE  // NOLINT
 #include <dlfcn.h>
 #include <emmintrin.h>
 #include <libpmem.h>
@@ -169,7 +170,7 @@ static void linked_library(void) {
 }
 
 static void loaded_library(void) {
-    __typeof__(persist_in_library)* persist =
+    void (*persist)(volatile long*, bool) =
         dlsym(dlopen("./libloaded.so", RTLD_NOW), "persist_in_library");
     store_job();
     persist(&pool[kJob], is_right);

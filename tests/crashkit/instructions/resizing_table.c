@@ -3,6 +3,7 @@
 //
 //   resizing_table insert FILE [KEYS]    prints each key when it is durable
 //   resizing_table check FILE            reads those keys, and looks them up
+#define _DEFAULT_SOURCE  // NOLINT
 #include <string.h>
 
 #include "mapped_file.h"
@@ -12,16 +13,16 @@
 
 enum { kFirstSlots = 8, kSlotsPerLine = 4, kDefaultKeys = 10 };
 
-struct slot {
+struct Slot {
     volatile long key;  // It is 0 in a free slot.
     volatile long value;
 };
 
 // The table with N slots begins at slots[N].
-struct pool {
+struct Pool {
     volatile long doublings;
     long unused[7];
-    struct slot slots[];
+    struct Slot slots[];
 };
 
 static long slot_count(long doublings) {
@@ -33,17 +34,17 @@ static long value_of(long key) {
 }
 
 // Returns the key's slot, or the free one that it would get.
-static struct slot* find(struct pool* pool, long count, long key) {
-    struct slot* table = &pool->slots[count];
+static struct Slot* find(struct Pool* pool, long count, long key) {
+    struct Slot* table = &pool->slots[count];
     long at = key * 2654435761 % count;
     while (table[at].key != 0 && table[at].key != key) at = (at + 1) % count;
     return &table[at];
 }
 
 // The next insert's fence makes the new size durable.
-static void grow(struct pool* pool) {
+static void grow(struct Pool* pool) {
     const long count = slot_count(pool->doublings);
-    for (const struct slot* old = &pool->slots[count]; old < &pool->slots[2 * count]; ++old)
+    for (const struct Slot* old = &pool->slots[count]; old < &pool->slots[2 * count]; ++old)
         if (old->key != 0) *find(pool, 2 * count, old->key) = *old;
     for (long at = 2 * count; at < 4 * count; at += kSlotsPerLine) {
         FLUSH(&pool->slots[at]);
@@ -53,18 +54,18 @@ static void grow(struct pool* pool) {
     FLUSH(&pool->doublings);
 }
 
-static void insert(struct pool* pool, long key) {
+static void insert(struct Pool* pool, long key) {
     if (2 * key > slot_count(pool->doublings)) grow(pool);
-    struct slot* slot = find(pool, slot_count(pool->doublings), key);
+    struct Slot* slot = find(pool, slot_count(pool->doublings), key);
     slot->value = value_of(key);
     slot->key = key;
     FLUSH(slot);
     FENCE();
 }
 
-static int check(struct pool* pool) {
+static int check(struct Pool* pool) {
     const long count = slot_count(pool->doublings);
-    for (const struct slot* slot = &pool->slots[count]; slot < &pool->slots[2 * count]; ++slot)
+    for (const struct Slot* slot = &pool->slots[count]; slot < &pool->slots[2 * count]; ++slot)
         if (slot->key != 0 && slot->value != value_of(slot->key))
             return printf("key %ld has a wrong value\n", slot->key), 1;
     for (long key = 0; scanf("%ld", &key) == 1;)
@@ -76,7 +77,7 @@ int main(int argc, char** argv) {
     if (strcmp(argv[1], "check") == 0)
         return check(map_file(argv[2], (size_t)lseek(open(argv[2], O_RDONLY), 0, SEEK_END)));
     const long keys = argc > 3 ? atol(argv[3]) : kDefaultKeys;
-    struct pool* pool = map_file(argv[2], ((size_t)keys * 8 * sizeof(struct slot) | 4095) + 1);
+    struct Pool* pool = map_file(argv[2], ((size_t)keys * 8 * sizeof(struct Slot) | 4095) + 1);
     for (long key = 1; key <= keys; ++key) {
         insert(pool, key);
         printf("%ld\n", key);

@@ -2,6 +2,7 @@
 // file and to ordinary memory, and fails if the bytes, registers or flags differ.
 //
 //   store_forms FILE
+#define _DEFAULT_SOURCE  // NOLINT
 #include <string.h>
 
 #include "mapped_file.h"

@@ -3,6 +3,7 @@
 //
 //   two_thread_queue insert FILE    prints "put N" and "took N" when they are durable
 //   two_thread_queue check FILE     reads those lines, and checks the queue
+#define _DEFAULT_SOURCE  // NOLINT
 #include <immintrin.h>
 #include <pthread.h>
 #include <sched.h>
@@ -12,19 +13,19 @@
 
 enum { kJobs = 4, kFileBytes = 4096 };
 
-struct line {
+struct Line {
     _Alignas(64) volatile long long word;
 };
 
-struct queue {
-    struct line put, taken;
-    struct line jobs[kJobs], results[kJobs];
+struct Queue {
+    struct Line put, taken;
+    struct Line jobs[kJobs], results[kJobs];
 };
 
 // A locked instruction would be a fence, and would hide a missing one.
 static volatile long durable_jobs = 0;
 
-static void produce(struct queue* queue) {
+static void produce(struct Queue* queue) {
     for (long job = 0; job < kJobs; ++job) {
         _mm_stream_si64((long long*)&queue->jobs[job].word, 100 + job);
         _mm_sfence();
@@ -37,7 +38,7 @@ static void produce(struct queue* queue) {
 }
 
 static void* consume(void* argument) {
-    struct queue* queue = argument;
+    struct Queue* queue = argument;
     for (long job = 0; job < kJobs; ++job) {
         while (durable_jobs <= job) sched_yield();
         queue->results[job].word = 2 * queue->jobs[job].word;
@@ -50,7 +51,7 @@ static void* consume(void* argument) {
     return NULL;
 }
 
-static int check(const struct queue* queue) {
+static int check(const struct Queue* queue) {
     if (queue->taken.word > queue->put.word) return puts("more jobs were taken than put"), 1;
     for (long job = 0; job < queue->put.word; ++job)
         if (queue->jobs[job].word != 100 + job) return puts("a job is counted and not there"), 1;
@@ -65,7 +66,7 @@ static int check(const struct queue* queue) {
 
 int main(int argc, char** argv) {
     require(argc == 3, "two arguments");
-    struct queue* queue = map_file(argv[2], kFileBytes);
+    struct Queue* queue = map_file(argv[2], kFileBytes);
     if (strcmp(argv[1], "check") == 0) return check(queue);
     pthread_t consumer = 0;
     require(pthread_create(&consumer, NULL, consume, queue) == 0, "pthread_create");
