@@ -34,7 +34,7 @@ enum class FileModel : uint8_t {
 // error or an exception, but must not acknowledge what a crash can then lose.
 struct FailingCalls {
     bool syncs = false;    // EIO and ENOSPC, also of synchronous writes; the data may vanish
-    bool writes = false;   // ENOSPC, EIO, a short write and a full disk; fallocate too
+    bool writes = false;   // ENOSPC, EIO, a short write and a full disk; fallocate and creation too
     bool renames = false;  // EIO and ENOSPC
     // If there are more failures to try, calls that look alike share these runs.
     uint64_t runs_max = 50;

@@ -61,6 +61,28 @@ for record in b"first\\n", b"second\\n":
         self.assertIn("failed fallocate (ENOSPC)",
                       self.run_script(VIOLATION, script, "--fail", "write"))
 
+    def test_a_full_disk_refuses_to_create(self):
+        for call, name in (("os.open, 'db/new', os.O_CREAT", "creation (ENOSPC) of 'new'"),
+                           ("os.mkdir, 'db/new'", "creation (ENOSPC) of 'new'"),
+                           ("os.mkfifo, 'db/new'", "creation (ENOSPC) of 'new'"),
+                           ("os.symlink, 'log', 'db/new'", "creation (ENOSPC) of 'new'"),
+                           ("os.link, 'db/log', 'db/new'", "link (ENOSPC) of 'log' to 'new'"),
+                           ("os.open, 'db', os.O_TMPFILE | os.O_RDWR",
+                            "open with O_TMPFILE (ENOSPC) of 'db/'")):
+            self.shell("rm -rf db/new")
+            script = f"if not fails({call}): os.write(log, b'ore\\n')\nos.fsync(log); acknowledge()"
+            self.assertIn(f"after the failed {name}",
+                          self.run_script(VIOLATION, script, "--fail", "write", "--keep-going"))
+
+    def test_a_disk_that_refuses_a_write_refuses_only_new_names(self):
+        script = """
+if fails(write_all, log, b'ore'):
+    os.open('db/log', os.O_CREAT); os.makedirs('db', exist_ok=True)
+    try: os.mkdir('db/log')
+    except FileExistsError: note(bool(fails(os.mkdir, 'db/new')))"""
+        self.run_script(OK, script, "--fail", "write")
+        self.assertEqual(self.notes(), {"False", "True"})
+
     def test_a_synchronous_write_fails_after_its_data_has_reached_the_file(self):
         for write in ("os.write, (log := opened(os.O_DSYNC)), b'ore\\n'",
                       "os.pwritev, log, [b'ore\\n'], 0, os.RWF_SYNC"):

@@ -110,6 +110,13 @@ bool FaultPlan::needs_space(const FileCall& call, NodeId node) {
            call.offset >= static_cast<uint64_t>(call.status.value().st_size);
 }
 
+FaultPlan::Decision FaultPlan::decide_creation(const std::string& path) {
+    if (is_chosen(FallibleCall::Kind::create, path)) return {injection_.fault};
+    if (refusals_left_ == 0) return {};
+    --refusals_left_;
+    return {Fault::no_space};
+}
+
 FaultPlan::Decision FaultPlan::decide(const FileCall& call, NodeId node, const std::string& path) {
     using Kind = FallibleCall::Kind;
     const bool is_write = call.verb == Verb::write;

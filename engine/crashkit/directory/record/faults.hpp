@@ -16,7 +16,7 @@ namespace cinnabar::crash::directory {
 // A call that can be made to fail. Each kind of call is numbered in the order of the beginnings. A
 // synchronous write is both a write and a sync.
 struct FallibleCall {
-    enum class Kind : uint8_t { sync, write, rename, allocate };
+    enum class Kind : uint8_t { sync, write, rename, allocate, create };
 
     Kind kind = Kind::sync;
     uint64_t number = 0;
@@ -80,6 +80,8 @@ class FaultPlan {
 
     // The call is about to begin on this file of the directory.
     Decision decide(const FileCall& call, NodeId node, const std::string& path);
+    // The call is about to create a file or a name in the directory.
+    Decision decide_creation(const std::string& path);
     // A file was removed, or the workload is restarted.
     void free_space() { refusals_left_ = 0; }
 

@@ -55,10 +55,20 @@ bool can_sync(const MappedRange& range) {
     return range.is_shared && (!link || (link->st_mode & S_IWUSR) != 0);
 }
 
+bool is_temporary(const FileCall& open) {
+    return (open.flags & O_TMPFILE) == O_TMPFILE;
+}
+
+// It is the same for all variants of a call, and on all architectures.
 std::string function_name(const FileCall& call) {
-    return call.verb == Verb::write    ? "write"
-           : call.verb == Verb::rename ? "rename"
-                                       : call.function;
+    switch (call.verb) {
+        case Verb::write: return "write";
+        case Verb::rename: return "rename";
+        case Verb::link: return "link";
+        case Verb::open: return is_temporary(call) ? "open with O_TMPFILE" : "creation";
+        case Verb::create: return "creation";
+        default: return call.function;
+    }
 }
 
 }  // namespace
@@ -155,8 +165,7 @@ Observer::Next CallRecorder::begin_call(const FileCall& call, InFlight& flight) 
         case Verb::clone:
         case Verb::map: return begin_on_file(call, flight);
         case Verb::open:
-            if ((call.flags & O_TMPFILE) == O_TMPFILE)
-                return node == 0 ? Next::ignore : Next::follow_alone;
+            if (is_temporary(call)) return node == 0 ? Next::ignore : Next::follow_alone;
             if (call.status)
                 return (call.flags & O_TRUNC) != 0 ? begin_on_file(call, flight) : Next::ignore;
             return (call.flags & O_CREAT) != 0 && name_of(call.path) ? Next::follow_alone
@@ -215,13 +224,23 @@ Observer::Next CallRecorder::begin_submission(const FileCall& call, InFlight& fl
     return next;
 }
 
+// A name that exists already gives EEXIST on a full disk too. `node` is the source of a link.
+bool CallRecorder::creates(const FileCall& call, NodeId node) const {
+    if (call.verb == Verb::open && is_temporary(call)) return true;
+    if (call.status || !name_of(call.path)) return false;
+    if (call.verb == Verb::link) return node != 0 || name_of(call.source);
+    return call.verb == Verb::open || call.verb == Verb::create;
+}
+
 Fault CallRecorder::fault_for(const FileCall& call) {
     if (call.verb == Verb::set_up_ring) return Fault::unsupported;
     if (call.is_communication()) return Fault::none;
     InFlight& flight = in_flight_.at(call.thread);
     const std::vector<SyncedRange> ranges = ranges_of_sync(call, flight.node);
     if (ranges.empty()) return Fault::none;
-    flight.injected = faults_.decide(call, ranges[0].node, ranges[0].path);
+    flight.injected = creates(call, flight.node)
+                          ? faults_.decide_creation(call.path)
+                          : faults_.decide(call, ranges[0].node, ranges[0].path);
     if (flight.injected.fault == Fault::kill)
         add_call(Action::failure, ranges[0].node, ranges[0].path, call.source,
                  "kill before the " + function_name(call));
@@ -266,9 +285,15 @@ void CallRecorder::end_in_error(const FileCall& call, InFlight flight, int error
     if (call.verb == Verb::allocate && !is_injected) return end_on_file(call, std::move(flight), 0);
     if (call.is_sync() && (error == EIO || error == ENOSPC || error == EDQUOT))
         return end_sync(call, flight, error);
-    if (is_injected)
-        add_call(Action::failure, flight.node, call.path, call.source,
-                 failure_text(function_name(call), error));
+    if (!is_injected) return;
+    // A file that could not be created gets a node without a name, so that a report can refer to
+    // it.
+    if (flight.node == 0 && creates(call, 0)) {
+        flight.node = static_cast<NodeId>(recording_.nodes.size());
+        recording_.nodes.emplace_back();
+    }
+    add_call(Action::failure, flight.node, call.path, call.source,
+             failure_text(function_name(call), error));
 }
 
 void CallRecorder::end_call(const FileCall& call, InFlight flight, std::optional<int64_t> result) {

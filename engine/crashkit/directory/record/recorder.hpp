@@ -69,6 +69,7 @@ class CallRecorder final : public Observer {
     NodeId find(const std::string& path, const std::optional<struct stat>& status) const;
     NodeId add_node(const std::string& path, const struct stat& status);
 
+    bool creates(const FileCall& call, NodeId node) const;
     Next begin_call(const FileCall& call, InFlight& flight);
     Next begin_on_file(const FileCall& call, InFlight& flight);
     Next begin_submission(const FileCall& call, InFlight& flight);

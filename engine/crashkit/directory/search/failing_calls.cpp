@@ -34,9 +34,11 @@ std::vector<Injection> failures_of(FallibleCall::Kind kind, const FailingCalls& 
                {Fault::io},
                {Fault::short_write, kRefusalsOfAFullDisk}};
     if (kind == Kind::allocate && wanted.writes) all.push_back({Fault::no_space, 1});
+    if (kind == Kind::create && wanted.writes)
+        all = {{Fault::no_space}, {Fault::no_space, kRefusalsOfAFullDisk}};
     if (kind == Kind::rename && wanted.renames) all = {{Fault::io}, {Fault::no_space}};
     for (Injection& one : all) one.restarts = wanted.restarts;
-    if (wanted.kills)
+    if (wanted.kills && kind != Kind::create)
         all.insert(all.begin() + (all.empty() ? 0 : 1), {.fault = Fault::kill, .restarts = true});
     return all;
 }
