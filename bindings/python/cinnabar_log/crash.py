@@ -250,7 +250,7 @@ def run_directory(directory: Path, workload: Workload, recover: DirectoryRecover
     intact, and its history goes on. With `keep_going`, a violation does not end these runs.
 
     With `complete`, the rounds of the search take as long as they need. `accepted` has the "cause"
-    of each known violation, which then goes to data["accepted"].
+    or "bounded_cause" of each known violation, which then goes to data["accepted"].
 
     Raises Error if the workload dies or exceeds its time, or if the recovery fails without a crash
     both before and after it. Ctrl-C ends the run. Other Python threads do not run during the

@@ -7,6 +7,7 @@
 
 #include "cinnabar/crash_directory.hpp"
 #include "crashkit/directory/record/tracer.hpp"
+#include "crashkit/directory/search/accepted.hpp"
 
 namespace cinnabar::crash::directory {
 
@@ -22,6 +23,7 @@ struct Places {
 struct Context {
     const Places& places;
     const DirectoryOptions& options;
+    const AcceptedCauses accepted_causes{options.accepted};
     Tracer tracer = {};
     // Polled often. If it returns false, the run ends.
     std::function<bool()> goes_on = {};

@@ -30,7 +30,7 @@ void each_field(Violation& value, auto& each) {
     each(value.kind, value.what, value.crash_point, value.recovery_crash_point, value.where,
          value.operations, value.since, value.images, value.crash_points, value.replay, value.lost,
          value.survived, value.order, value.fix, value.image_file, value.page_file,
-         value.not_written, value.source, value.cause);
+         value.not_written, value.source, value.cause, value.bounded_cause);
 }
 void each_field(Remark& value, auto& each) {
     each(value.rule, value.where, value.times);

@@ -10,7 +10,6 @@
 #include "crashkit/crash/reply_remarks.hpp"
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/paths.hpp"
-#include "crashkit/directory/search/causes.hpp"
 #include "crashkit/directory/search/failing_calls.hpp"
 #include "crashkit/directory/search/recovery_crashes.hpp"
 #include "crashkit/explain/explain.hpp"
@@ -94,11 +93,7 @@ Report test_recording(Context& context, const WorkloadRun& run, Subject& subject
         context.remark("no call was made to fail, because the run without failures is not clean");
     report.operations = recording.operations.size();
     // After a violation, the searches may have ended before an accepted one.
-    for (const std::string& entry : options.accepted)
-        if (goes_on() && std::ranges::none_of(context.accepted, [&](const Violation& one) {
-                return is_accepted_by(entry, one.cause);
-            }))
-            report.unmatched.push_back(entry);
+    if (goes_on()) report.unmatched = context.accepted_causes.unmatched_by(context.accepted);
     report.violations = std::exchange(context.violations, {});
     report.accepted = std::move(context.accepted);
     return std::move(report);
@@ -178,7 +173,8 @@ Report run_here(Context& context, Subject& subject) {
         misuse.kind = ViolationKind::misuse;
         misuse.what = reason.what();
     }
-    report.remarks = std::move(context.remarks);
+    report.remarks = context.accepted_causes.remarks_on(report);
+    report.remarks.insert(report.remarks.end(), context.remarks.begin(), context.remarks.end());
     return report;
 }
 

@@ -144,6 +144,8 @@ std::string details_of(const crash::Violation& violation) {
     if (!violation.source.empty()) text += "  source: " + violation.source + "\n";
     if (!violation.fix.empty()) text += "  fix tried: " + violation.fix + "\n";
     if (!violation.cause.empty()) text += "  cause: " + violation.cause + "\n";
+    if (!violation.bounded_cause.empty())
+        text += "  bounded cause: " + violation.bounded_cause + "\n";
     text += "  replay: " + violation.replay + "\n";
     if (!violation.image_file.empty()) text += "  image: " + violation.image_file + "\n";
     if (!violation.page_file.empty()) text += "  page: " + violation.page_file + "\n";
@@ -196,7 +198,8 @@ JsonObject json_of(const crash::Violation& violation) {
         .raw("page", file(violation.page_file))
         .add("not_written", violation.not_written)
         .add("source", violation.source)
-        .add("cause", violation.cause);
+        .add("cause", violation.cause)
+        .add("bounded_cause", violation.bounded_cause);
 }
 
 }  // namespace cinnabar::explain

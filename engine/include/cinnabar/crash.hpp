@@ -280,6 +280,9 @@ struct Violation {
     // Set by a directory test: one line that stays the same from run to run. It has the message
     // without its data, the lost call, and the failure or crash that came before.
     std::string cause;
+    // Set by a directory test if a lost call is to blame: the cause, and how often such calls are
+    // unsynced in this run. As an accepted cause, it no longer matches when that number grows.
+    std::string bounded_cause;
 };
 
 // What no image shows, or does not need to: found by watching alone. No violation by itself.

@@ -81,8 +81,9 @@ struct DirectoryOptions {
     // of `search` on images, and ignores search_time_max. The verdict then does not depend on the
     // machine's speed, unless the workload or a recovery reaches its own time limit.
     bool completes_rounds = false;
-    // Known violations, each as its Violation::cause, in which * stands for any text. They go to
-    // Report::accepted, and end no search.
+    // Known violations, each as its Violation::cause or bounded_cause, in which * stands for any
+    // text. They go to Report::accepted, and end no search. An entry that would match every
+    // violation is ignored, with a remark.
     std::vector<std::string> accepted = {};
 };
 

@@ -58,6 +58,46 @@ class Continuous(DirectoryRun):
         self.assertIn("| after the failed fsync of 'b'",
                       self.job(VIOLATION, UNSYNCED % 1 + IGNORES_ERRORS, *accept, "--fail", "sync"))
 
+    def accept_all_causes_in(self, text):
+        self.write("known", "\n".join(line for line in text.splitlines() if "cause: " in line))
+
+    def test_an_accepted_violation_fails_the_run_when_it_grows(self):
+        last = "; echo 9 >> db/a; echo a 9"
+        commits = "for n in $(seq %d); do echo $n >> db/a; %s; done" + last
+        self.accept_all_causes_in(self.job(VIOLATION, commits % (2, "sync db/a; echo a $n")))
+        bounded = "'...' is not in .../a | lost: write to 'a' | unsynced at most 1 time"
+        self.assertEqual(self.report()["violations"][0]["bounded_cause"], bounded)
+        accept = ("--accept", "known", "--images", "2")
+        self.assertNotIn("grown", self.job(OK, commits % (5, "sync db/a; echo a $n"), *accept))
+        self.assertEqual(self.report()["unmatched"], [])
+        for commit in ("echo a $n", "echo a $n; sync db/a"):
+            self.assertIn("has grown from 1 to 3",
+                          self.job(VIOLATION, commits % (2, commit), *accept))
+        # The entry covers what follows a failed sync, but not what that failure loses.
+        failing = (*accept, "--fail", "sync")
+        self.job(OK, commits % (1, "if sync db/a; then echo a $n; fi"), *failing)
+        self.job(VIOLATION, commits % (1, "sync db/a || :; echo a $n"), *failing)
+        self.write("known", bounded.rsplit(" | ", 1)[0])
+        self.assertRegex(self.job(OK, commits % (2, "echo a $n"), *accept),
+                         "remark: .* may have grown.* unsynced at most 3 times")
+
+    def test_no_entry_accepts_everything(self):
+        entries = ("*" * 20, "* * *", "*-*-*", "* | *", "cause: * | lost: *", "*lost*", "*e*",
+                   "* | * | *", "* | lost: * '*'", "* | unsynced at most 9 times")
+        self.write("known", "\n".join(entries))
+        text = self.job(VIOLATION, UNSYNCED % 1 + ":", "--accept", "known")
+        self.assertIn("would accept every violation is ignored", text)
+        self.write("known", "****\n* | lost: write to 'a'\n****\n")
+        self.job(OK, UNSYNCED % 1 + ":", "--accept", "known")
+        self.assertEqual(self.report()["unmatched"], [])
+
+    def test_the_file_may_be_saved_in_any_usual_way(self):
+        text = "# M\u00fcller\r\n\r\ufeff\u00a0 cause:  * | lost: write to 'a'\u00a0\n"
+        for encoding in ("utf-8", "utf-16-le", "utf-16-be"):
+            for mark in ("", "\ufeff"):
+                (self.top / "known").write_bytes((mark + text).encode(encoding))
+                self.job(OK, UNSYNCED % 1 + ":", "--accept", "known", "--images", "2")
+
     def test_a_cause_has_no_temporary_name(self):
         self.job(VIOLATION, "t=$(mktemp -p db); echo 1 > $t; mv $t db/a; sync db; echo a 1")
         self.assertRegex(self.causes()[0], "lost: write to 'a' before its rename$")
@@ -82,10 +122,10 @@ class Continuous(DirectoryRun):
         self.assertIn("known", self.job(IO, "true", "--accept", "known"))
         self.write("known", "# fine\nviolation (wrong): ore is lost\n")
         self.assertIn("line 2 of 'known'", self.job(USAGE, "true", "--accept", "known"))
-        (self.top / "known").write_text("a | b", "utf-16")
+        (self.top / "known").write_text("a | b", "utf-32")
         self.assertIn("UTF-8", self.job(USAGE, "true", "--accept", "known"))
         self.job(USAGE, "true", "--accept", "known", "--junit", "./known")
-        self.assertEqual((self.top / "known").read_text("utf-16"), "a | b")
+        self.assertEqual((self.top / "known").read_text("utf-32"), "a | b")
 
     def test_failing_calls_go_on_and_are_grouped(self):
         text = self.job(VIOLATION, IGNORES_ERRORS, "--fail", "sync", "--keep-going")

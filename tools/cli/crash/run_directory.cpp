@@ -9,10 +9,9 @@
 
 #include <chrono>
 #include <cstdio>
-#include <fstream>
-#include <sstream>
 #include <utility>
 
+#include "accepted_file.hpp"
 #include "command_verdict.hpp"
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/subject.hpp"
@@ -116,39 +115,6 @@ Result<void> keep_input() {
                                                 size_text(kBytesMax) +
                                                 " fit; redirect it from a file");
     return {};
-}
-
-// A line may be pasted from a report as it is. The file may be a pipe.
-Result<std::vector<std::string>> read_accepted(const std::string& path) {
-    constexpr size_t kBytesMax = size_t{1} << 20;
-    std::vector<std::string> entries;
-    if (path.empty()) return entries;
-    std::ifstream file(path, std::ios::binary);
-    std::string text(kBytesMax + 1, '\0');
-    if (!file || file.read(text.data(), std::ssize(text)).bad()) return os::failed_to("read", path);
-    text.resize(static_cast<size_t>(file.gcount()));
-    if (text.size() > kBytesMax || text.find('\0') != text.npos)
-        return fail(
-            Errc::invalid_argument,
-            "--accept: '" + path + "' must be text in UTF-8, of at most " + size_text(kBytesMax));
-    if (text.starts_with("\xEF\xBB\xBF")) text.erase(0, 3);
-    std::istringstream lines(text);
-    const char line_end = text.find('\n') == text.npos ? '\r' : '\n';
-    size_t number = 1;
-    for (std::string line; std::getline(lines, line, line_end); ++number) {
-        line.erase(line.find_last_not_of(" \t\r") + 1);
-        line.erase(0, line.find_first_not_of(" \t"));
-        if (line.empty() || line.starts_with('#')) continue;
-        for (const std::string_view label : {"cause: ", "accepted: "})
-            if (line.starts_with(label)) line.erase(0, label.size());
-        if (line.find_first_of("|*") == line.npos)
-            return fail(Errc::invalid_argument, "--accept: line " + std::to_string(number) +
-                                                    " of '" + path +
-                                                    "' is no cause; copy the line 'cause' of a "
-                                                    "violation, or begin a comment with #");
-        entries.push_back(line);
-    }
-    return entries;
 }
 
 }  // namespace

@@ -297,7 +297,8 @@ void add_directory_options(CLI::App& app, RunRequest& verb, CLI::Option* directo
                  "is the same on every machine")
         ->needs(directory);
     app.add_option("--accept", verb.accepted_file,
-                   "Known violations that do not fail the run: one line 'cause' of a report each")
+                   "Known violations that do not fail the run: one line 'bounded cause' or 'cause' "
+                   "of a report each; the first no longer matches when the violation grows")
         ->needs(directory)
         ->check(not_empty())
         ->type_name("FILE");

@@ -59,6 +59,12 @@ struct Call {
     uint32_t site = 0;     // an index into Recording::sites
 };
 
+inline constexpr const char* kRestart = "restart";  // as Call::function
+
+inline bool is_restart(const Call& call) {
+    return call.function == kRestart;
+}
+
 // It is not subject to a crash: it holds from its call on.
 struct AttributeChange {
     uint32_t call = 0;

@@ -677,7 +677,7 @@ void CallRecorder::note_restart() {
         call.printed = std::min<uint64_t>(call.printed, recording_.output.size());
     find_stores();
     faults_.free_space();
-    add_call(Action::failure, 0, "", "", "restart");
+    add_call(Action::failure, 0, "", "", kRestart);
 }
 
 void CallRecorder::finish() {

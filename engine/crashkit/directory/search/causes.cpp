@@ -1,11 +1,10 @@
 #include "crashkit/directory/search/causes.hpp"
 
-#include <fnmatch.h>
-
 #include <numeric>
 #include <sstream>
 
 #include "crashkit/directory/model/call_text.hpp"
+#include "crashkit/directory/model/similar_names.hpp"
 #include "crashkit/directory/paths.hpp"
 #include "crashkit/explain/violation.hpp"
 
@@ -49,6 +48,18 @@ std::optional<std::string> published_as(const Recording& whole, const std::strin
     return std::nullopt;
 }
 
+// For each call, the index of the next line of output, rename or removal, or the number of calls.
+std::vector<size_t> next_deadlines(const std::vector<Call>& calls) {
+    using enum Call::Action;
+    std::vector<size_t> next(calls.size(), calls.size());
+    for (size_t call = calls.size(); call-- > 1;) {
+        const Call::Action action = calls[call].action;
+        next[call - 1] =
+            action == print || action == rename || action == remove ? call : next[call];
+    }
+    return next;
+}
+
 }  // namespace
 
 // An absolute path depends on the machine and on the recovery's slot.
@@ -79,13 +90,31 @@ std::string call_in_cause(const Recording& recording, size_t call, const Recordi
     return printable(name_of_call(recording, made), "|*") + (published ? " before its rename" : "");
 }
 
-bool is_accepted_by(const std::string& entry, const std::string& cause) {
-    std::string pattern;
-    for (const char letter : entry) pattern += letter == '*' ? "*" : std::string{'\\', letter};
-    const size_t end = cause.find(kCauseSeparator, cause.find(kCauseSeparator) + 1);
-    const std::string start = cause.substr(0, end);
-    return ::fnmatch(pattern.c_str(), cause.c_str(), 0) == 0 ||
-           (!start.ends_with(kNoLostCall) && ::fnmatch(pattern.c_str(), start.c_str(), 0) == 0);
+// Each moment counts once, so it does not matter in how many pieces the program writes.
+uint64_t times_unsynced(const Timeline& timeline, size_t blamed) {
+    const Recording& recording = timeline.recording();
+    const std::vector<Call>& calls = recording.calls;
+    const std::vector<size_t> next = next_deadlines(calls);
+    const SimilarNames names(calls);
+    const std::string pattern = names.pattern_of_path(calls[blamed].path);
+    const auto restart =
+        static_cast<size_t>(std::ranges::find_if(calls, is_restart) - calls.begin());
+    std::set<size_t> missed;
+    for (size_t index = 0; index < recording.changes.size(); ++index) {
+        const size_t call = recording.changes[index].call, deadline = next[call];
+        if (deadline == calls.size() || timeline.durable_at(index) < time_of(deadline) ||
+            missed.contains(deadline) || (call < restart) != (blamed < restart))
+            continue;
+        if (calls[call].action == calls[blamed].action &&
+            names.pattern_of_path(calls[call].path) == pattern)
+            missed.insert(deadline);
+    }
+    // A program may rightly leave a call unsynced that it gives up after a failure.
+    for (size_t call = 0; call < calls.size(); ++call)
+        if (calls[call].action == Call::Action::failure && !is_restart(calls[call]) &&
+            next[call] != next[blamed])
+            missed.erase(next[call]);
+    return missed.size();
 }
 
 }  // namespace cinnabar::crash::directory

@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "crashkit/directory/model/recording.hpp"
+#include "crashkit/directory/model/timeline.hpp"
 
 namespace cinnabar::crash::directory {
 
@@ -18,8 +18,9 @@ std::string message_in_cause(const std::string& what);
 // recording of the same program without a failure.
 std::string call_in_cause(const Recording& recording, size_t call, const Recording& whole);
 
-// In the entry, * stands for any text. An entry that names a lost call, but no earlier failure or
-// crash, also matches a cause with one.
-bool is_accepted_by(const std::string& entry, const std::string& cause);
+// The size of a violation that blames this call: at how many lines of output, renames and removals
+// a call like it has been made since the last of those, and is not durable. It depends only on the
+// recording, and not on how far a search gets. A restart is counted apart from the run before it.
+uint64_t times_unsynced(const Timeline& timeline, size_t blamed);
 
 }  // namespace cinnabar::crash::directory

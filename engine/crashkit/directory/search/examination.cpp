@@ -16,6 +16,7 @@ bool count_if_known(std::vector<Violation>& known, const Violation& violation) {
     if (same == known.end()) return false;
     same->images += violation.images;
     same->crash_points += violation.crash_points;
+    if (size_of(violation) > size_of(*same)) same->bounded_cause = violation.bounded_cause;
     return true;
 }
 

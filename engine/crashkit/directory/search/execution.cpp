@@ -176,12 +176,13 @@ std::vector<Explanation> TimelineExecution::explain(const Pending& image, CrashP
                 (result.blamed_call ? call_in_cause(recording, *result.blamed_call, whole)
                                     : kNoLostCall);
         if (!scope_.circumstance.empty()) cause.append(kCauseSeparator).append(scope_.circumstance);
+        if (result.blamed_call)
+            result.violation.bounded_cause =
+                with_bound(cause, times_unsynced(timeline_, *result.blamed_call));
         return result;
     };
     const auto is_accepted = [&](const Explanation& one) {
-        return std::ranges::any_of(context_.options.accepted, [&](const std::string& entry) {
-            return is_accepted_by(entry, one.violation.cause);
-        });
+        return context_.accepted_causes.accepts(one.violation);
     };
     Explanation one = reduced(image.has_one_loss || scope_.target != nullptr);
     // A simpler failure that is accepted must not take the place of another one.
