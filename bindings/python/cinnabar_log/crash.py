@@ -247,7 +247,9 @@ def run_directory(directory: Path, workload: Workload, recover: DirectoryRecover
     `fail` names kinds of calls, as in "sync,write". The directory is then rewritten and the
     workload run again for each such call, which fails. In those runs the workload may raise.
     After a "kill", and with `restart` after any failure, it runs once more with the page cache
-    intact, and its history goes on. With `keep_going`, a violation does not end these runs.
+    intact, and its history goes on. `restart` also runs it on up to `fail_runs_max` crash images,
+    as after a power failure. A restart that raises is a violation. With `keep_going`, a violation
+    does not end these runs.
 
     With `complete`, the rounds of the search take as long as they need. `accepted` has the "cause"
     or "bounded_cause" of each known violation, which then goes to data["accepted"].

@@ -11,9 +11,10 @@ cinnabar_room(crash_directory
             record/recorder.cpp record/replies.cpp record/snapshot.cpp record/submission.cpp
             record/tracee.cpp record/tracer.cpp record/workload.cpp
             recover/directory_image.cpp recover/recoveries.cpp recover/recovery_worker.cpp
-            search/accepted.cpp search/causes.cpp search/examination.cpp search/execution.cpp
-            search/explanation.cpp
-            search/failing_calls.cpp search/file_rows.cpp search/fixes.cpp
-            search/recovery_crashes.cpp search/rounds.cpp
+            search/accepted.cpp search/causes.cpp search/endings.cpp search/examination.cpp
+            search/execution.cpp search/explanation.cpp search/failing_calls.cpp
+            search/file_rows.cpp search/fixes.cpp search/power_failures.cpp
+            search/recovery_crashes.cpp search/reruns.cpp search/restart_images.cpp
+            search/rounds.cpp
     USES crash LIBRARIES PkgConfig::SECCOMP)
 target_compile_definitions(cinnabar_crash_directory INTERFACE CINNABAR_WITH_CRASH_DIRECTORY)

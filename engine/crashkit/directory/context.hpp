@@ -14,6 +14,11 @@ namespace cinnabar::crash::directory {
 // Thrown when the caller has asked the run to end.
 struct Stopped {};
 
+// Whether the workload runs again after its first run, in the tested directory.
+inline bool reruns_workload(const DirectoryOptions& options) {
+    return options.failing_calls.any() || options.failing_calls.restarts;
+}
+
 // All paths are absolute and without links.
 struct Places {
     std::string directory;

@@ -123,8 +123,8 @@ Result<Report> run_in_driver(const Places& places, Subject& subject,
     const pid_t caller = ::getpid(), driver = ::fork();
     if (driver < 0) throw_system_error("cannot start a process");
     if (driver == 0) {
-        // With failing calls it has to put the directory back first, and so ends by itself.
-        if (!options.failing_calls.any()) ::prctl(PR_SET_PDEATHSIG, SIGKILL);
+        // After further runs it has to put the directory back first, and so ends by itself.
+        if (!reruns_workload(options)) ::prctl(PR_SET_PDEATHSIG, SIGKILL);
         if (::getppid() != caller) ::_exit(1);
         // The workload's processes must not seem to share memory.
         ::madvise(shared, sizeof(std::atomic<bool>), MADV_DONTFORK);
@@ -153,8 +153,6 @@ void check_options(const DirectoryOptions& options) {
               "the number of jobs must be from 1 to " + std::to_string(kJobsMax));
     refuse_if(options.failing_calls.runs_max == 0,
               "the limit on runs with a failing call must be positive");
-    refuse_if(options.failing_calls.restarts && !options.failing_calls.any(),
-              "a restart follows a failing call or a kill; choose the calls that fail");
     refuse_if(options.uses_recording && options.failing_calls.any(),
               "calls cannot be made to fail in a saved recording; run the workload instead");
     refuse_if(options.uses_recording && options.search.image_folder.empty(),
@@ -197,8 +195,9 @@ void clear_images(const std::string& folder, const std::string& tested, bool kee
 Result<Report> run_checked(const std::string& directory, Subject& subject,
                            DirectoryOptions options) {
     check_options(options);
-    Places places{options.uses_recording ? fs::weakly_canonical(fs::absolute(directory)).native()
-                                         : existing_directory(directory),
+    const bool runs_workload = !options.uses_recording || reruns_workload(options);
+    Places places{runs_workload ? existing_directory(directory)
+                                : fs::weakly_canonical(fs::absolute(directory)).native(),
                   ""};
     if (places.directory.size() > 1 && places.directory.ends_with('/')) places.directory.pop_back();
     std::string &images = options.search.image_folder, &pages = options.search.page_folder;

@@ -138,8 +138,8 @@ class FunctionSubject final : public directory::Subject {
 
 Result<Report> run_directory(const std::string& directory, const Test& test,
                              const DirectoryOptions& options) {
-    if ((!test.workload && !options.uses_recording) || !test.recover_file || !test.check ||
-        test.recover)
+    const bool runs_workload = !options.uses_recording || options.failing_calls.restarts;
+    if ((!test.workload && runs_workload) || !test.recover_file || !test.check || test.recover)
         return fail(
             Errc::invalid_argument,
             "a directory test needs workload, recover_file and check, and takes no recover");

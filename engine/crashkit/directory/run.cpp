@@ -10,8 +10,9 @@
 #include "crashkit/crash/reply_remarks.hpp"
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/paths.hpp"
-#include "crashkit/directory/search/failing_calls.hpp"
+#include "crashkit/directory/search/endings.hpp"
 #include "crashkit/directory/search/recovery_crashes.hpp"
+#include "crashkit/directory/search/reruns.hpp"
 #include "crashkit/explain/explain.hpp"
 #include "crashkit/explain/violation.hpp"
 
@@ -68,12 +69,14 @@ Report test_recording(Context& context, const WorkloadRun& run, Subject& subject
         if (const auto saved = caught_any([&] { save(recording, recording_path(folder, 1)); });
             !saved)
             context.remark("nothing can be replayed: " + saved.error().message);
-    Examined examined =
-        examine(context, {.recording = recording,
-                          .subject = subject,
-                          .options = options.search,
-                          .scope = {.time_max = options.search_time_max, .checks_recovery = true},
-                          .jobs = options.jobs});
+    const Examination examination{.recording = recording,
+                                  .subject = subject,
+                                  .options = options.search,
+                                  .scope = {.time_max = options.search_time_max,
+                                            .checks_recovery = true,
+                                            .keeps_restart_images = options.failing_calls.restarts},
+                                  .jobs = options.jobs};
+    Examined examined = examine(context, examination);
     Report& report = examined.report;
     const auto goes_on = [&] { return context.violations.empty() && !report.stopped; };
     if (context.violations.empty() && report.recoveries > 0)
@@ -86,11 +89,15 @@ Report test_recording(Context& context, const WorkloadRun& run, Subject& subject
         context.remark(
             "a sync began before the program had collected the completion of a direct write of "
             "Linux AIO, so it does not cover that write");
+    if (!recording.unnoticed_fault.empty())
+        add_finding(context, examination, {fault_of_workload(recording.unnoticed_fault)});
     if (goes_on()) crash_recoveries(context, recording, subject, examined);
-    if (options.failing_calls.any() && goes_on() && recording.workload_end.empty())
-        fail_calls(context, run, subject, examined);
+    if (reruns_workload(options) && goes_on() && recording.workload_end.empty())
+        rerun_workload(context, run, subject, examined);
     else if (options.failing_calls.any())
         context.remark("no call was made to fail, because the run without failures is not clean");
+    else if (options.failing_calls.restarts)
+        context.remark("the workload was not restarted, because its first run is not clean");
     report.operations = recording.operations.size();
     // After a violation, the searches may have ended before an accepted one.
     if (goes_on()) report.unmatched = context.accepted_causes.unmatched_by(context.accepted);

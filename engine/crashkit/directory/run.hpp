@@ -1,5 +1,6 @@
 // One directory test from start to end: record the workload and search it, then crash its
-// recoveries, then make its calls fail. Each stage runs only if the earlier ones are clean.
+// recoveries, then make its calls fail, then restart it from crash images. Each stage runs only if
+// the earlier ones are clean.
 #pragma once
 
 #include "crashkit/directory/context.hpp"

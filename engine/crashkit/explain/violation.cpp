@@ -64,6 +64,19 @@ bool names_two_calls(const std::string& order) {
     return at != order.npos && order.find("what was durable or", at) == order.npos;
 }
 
+// The lines by which a user accepts a violation, or looks at its image.
+std::string references_of(const crash::Violation& violation) {
+    std::string text;
+    if (!violation.cause.empty()) text += "  cause: " + violation.cause + "\n";
+    if (!violation.bounded_cause.empty())
+        text += "  bounded cause: " + violation.bounded_cause + "\n";
+    if (!violation.replay.empty()) text += "  replay: " + violation.replay + "\n";
+    if (!violation.image_file.empty()) text += "  image: " + violation.image_file + "\n";
+    if (!violation.page_file.empty()) text += "  page: " + violation.page_file + "\n";
+    if (!violation.not_written.empty()) text += "  not written: " + violation.not_written + "\n";
+    return text;
+}
+
 }  // namespace
 
 // Without what stands in quotes, which are data. An apostrophe inside of a word is none; one behind
@@ -127,7 +140,10 @@ std::string recoveries_text(uint64_t n) {
 }
 
 std::string details_of(const crash::Violation& violation) {
-    if (violation.crash_point == 0) return "";
+    // A directory test gives a cause also to a workload that has died or cannot restart.
+    if (violation.crash_point == 0 && violation.cause.empty()) return "";
+    if (violation.crash_point == 0)
+        return "  in: " + violation.where + "\n" + references_of(violation);
     std::string text =
         "  crash at: " + violation.where + ", " + count_text(violation.images, "image") +
         (violation.crash_points > 1 ? " at " + count_text(violation.crash_points, "crash point")
@@ -143,14 +159,7 @@ std::string details_of(const crash::Violation& violation) {
     if (!violation.order.empty()) text += "  order: " + violation.order + "\n";
     if (!violation.source.empty()) text += "  source: " + violation.source + "\n";
     if (!violation.fix.empty()) text += "  fix tried: " + violation.fix + "\n";
-    if (!violation.cause.empty()) text += "  cause: " + violation.cause + "\n";
-    if (!violation.bounded_cause.empty())
-        text += "  bounded cause: " + violation.bounded_cause + "\n";
-    text += "  replay: " + violation.replay + "\n";
-    if (!violation.image_file.empty()) text += "  image: " + violation.image_file + "\n";
-    if (!violation.page_file.empty()) text += "  page: " + violation.page_file + "\n";
-    if (!violation.not_written.empty()) text += "  not written: " + violation.not_written + "\n";
-    return text;
+    return text + references_of(violation);
 }
 
 std::string text_of(const crash::Violation& violation) {

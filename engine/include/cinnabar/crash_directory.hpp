@@ -8,7 +8,7 @@
 // change a variable of the caller. Other threads of the caller must hold no lock that the test
 // needs. No process outlives the call.
 //
-// Durability: images, recordings and pages are not synced. After runs with failing calls, the
+// Durability: images, recordings and pages are not synced. After failing calls or restarts, the
 // tested directory is put back and synced, even if the caller has been killed meanwhile.
 #pragma once
 
@@ -40,8 +40,10 @@ struct FailingCalls {
     uint64_t runs_max = 50;
     // The workload is killed before one of those calls, and restarted.
     bool kills = false;
-    // The workload is also restarted after a run with a failed call. A restart keeps the page
-    // cache, so nothing becomes durable. The history goes on, and CINNABAR_RESTARTED is set.
+    // The workload is restarted from up to runs_max crash images, as after a power failure, and
+    // after each run with a failed call. The latter and a kill keep the page cache, so nothing
+    // becomes durable. The history goes on, with the operations that the crash has interrupted, and
+    // CINNABAR_RESTARTED is set. A restart that fails or throws is a violation.
     bool restarts = false;
     // The runs go on after a violation, and each cause is reported once.
     bool keeps_going = false;
@@ -75,7 +77,7 @@ struct DirectoryOptions {
     bool replies_acknowledge = true;
     FailingCalls failing_calls = {};
     // Searches the recording that an earlier run of this build left in the image folder. The
-    // workload does not run, and need not be set.
+    // workload runs only for restarts, and need not be set otherwise.
     bool uses_recording = false;
     // Completes the four rounds of likely images and one pass of the deep search, within the limits
     // of `search` on images, and ignores search_time_max. The verdict then does not depend on the
@@ -94,7 +96,8 @@ struct DirectoryOptions {
 //
 // If the workload uses a call that is not modelled, or its recorded calls do not reproduce the
 // directory, the report has a violation of kind `misuse` and nothing is recovered. If it dies or
-// hangs, Report::workload_end says so.
+// hangs, Report::workload_end says so. Any other death of a process by SIGSEGV, SIGBUS or SIGFPE is
+// a violation.
 //
 // Errors: invalid_argument (a function is missing, test.recover is set, an option is out of range,
 // the directories overlap, the data exceeds bytes_max, the recovery writes through a link out of

@@ -23,7 +23,7 @@ if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
                  "WITHOUT_CALL=$<TARGET_FILE:without_call>"
                  "LOST_FSYNC=$<TARGET_FILE:lost_fsync>" PYTHONPATH=${cinnabar_SOURCE_DIR}/tests)
     foreach(part advice attributes command continuous failing_calls kernel_rules own_backups
-                 own_pools real_programs replies restarts search servers)
+                 own_pools power_failures real_programs replies restarts search servers)
         add_test(NAME directory.${part}
                  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${part}_test.py)
         set_tests_properties(directory.${part} PROPERTIES LABELS crash TIMEOUT 3600

@@ -157,6 +157,20 @@ TEST_F(DirectoryLibrary, AWorkloadMayThrowAfterAFailedCall) {
     EXPECT_EQ(report.failing_runs, 5U);
 }
 
+TEST_F(DirectoryLibrary, ARestartMayNotThrow) {
+    options.failing_calls.restarts = true;
+    const auto workload = [](History&) {
+        if (content_of("log").size() % 16 != 0) throw std::runtime_error("the tail is torn");
+        put(open_file("log", O_APPEND | O_DSYNC), "a longer record\n");
+    };
+    const Report report =
+        run(workload, [](std::string_view, const History&) { return ""; }).value();
+    ASSERT_EQ(report.violations.size(), 1U) << report.text();
+    EXPECT_EQ(report.violations[0].kind, ViolationKind::workload_threw);
+    EXPECT_EQ(report.violations[0].cause,
+              "the workload threw: the tail is torn | in the restart | after a power failure");
+}
+
 TEST_F(DirectoryLibrary, AFaultOfTheWorkloadOrOracleIsReported) {
     const auto misused = run(
         [](History& history) {

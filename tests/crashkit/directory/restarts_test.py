@@ -1,5 +1,7 @@
 """cinnabar crash run --dir restarts a workload without a reboot."""
+import resource
 import unittest
+from xml.etree import ElementTree
 
 from directory_run import CHECK_LINES, OK, PYTHON, USAGE, VIOLATION, DirectoryRun
 
@@ -41,14 +43,53 @@ class Restarts(DirectoryRun):
 
     def test_a_workload_that_cannot_run_twice_gives_no_verdict(self):
         text = self.crash(USAGE, "mkdir db/once; sync db", "ls", "--fail", "kill")
-        self.assertRegex(text, "can run twice.*exited with code 1: 'mkdir")
+        self.assertRegex(text, "can run twice.*exited with code 1: mkdir")
         text = self.crash(USAGE, "echo a >> db/log; sync db; echo $CINNABAR_RESTARTED",
                           "! grep 1 -; exit #", "--fail", "kill")
         self.assertIn("Without any failure: 1", text)
 
-    def test_a_program_that_does_not_start_again_is_reported(self):
-        text = self.crash(OK, "mkdir db/lock; sync db; rmdir db/lock", "ls", "--fail", "kill")
-        self.assertRegex(text, "and a restart, the workload exited with code 1.*mkdir")
+    def test_a_program_that_does_not_start_again_fails_the_run(self):
+        workload = "mkdir db/lock || %s; sync db; rmdir db/lock"
+        text = self.crash(VIOLATION, workload % "exit", "ls", "--fail", "kill", "--junit", "xml")
+        self.assertRegex(text, "the restart fails: the workload exited with code 1: mkdir")
+        cause = ElementTree.parse(self.top / "xml").find("testcase/failure/..").get("name")
+        self.assertRegex(cause, r"File exists \| in the restart \| after the kill before the fsync")
+        self.replay(text)
+        self.shell("test -d violation-1.replayed/lock; test -d images/violation-1.dir/lock")
+        self.write("known", cause)
+        self.crash(OK, workload % "exit", "ls", "--fail", "kill", "--accept", "known")
+        for other in ("{ echo no way >&2; exit 1; }", "kill -ABRT $$"):
+            self.crash(VIOLATION, workload % other, "ls", "--fail", "kill", "--accept", "known")
+
+    def test_a_restart_that_hangs(self):
+        self.crash(VIOLATION, "mkdir db/lock || exec sleep 100; sync db; rmdir db/lock", "ls",
+                   "--fail", "kill", "--workload-seconds", "5")
+        self.assertEqual(self.report()["violations"][0]["kind"], "hung")
+
+    def test_a_directory_that_may_be_refused_need_not_start(self):
+        workload = "[ -e db/made ] || { mkdir db/d; sync db; : > db/made; }; sync db; echo made"
+        check = """f() { [ -e "$1/made" ] || [ ! -e "$1/d" ] || exit 2; }; f"""
+        self.assertIn("a restart fails on a directory that the recovery refuses",
+                      self.crash(OK, workload, check, "--fail", "kill", "--restart"))
+
+    def test_a_memory_fault_in_any_process_is_a_violation(self):
+        resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+        die = "sh -c 'kill -%s $$' || :"
+        write = "echo > db/log; sync db/log"
+        for name in ("SEGV", "BUS", "FPE"):
+            self.crash(VIOLATION, f"{write} || {die % name}", "ls", "--fail", "sync")
+            self.assertRegex(self.report()["violations"][0]["cause"],
+                             r"died: .* in \w*sh \| in the run \| after the failed fsync of 'log'")
+        self.crash(VIOLATION, f"{write} || {{ {die % 'ABRT'}; {die % 'SEGV'}; }}", "ls",
+                   "--fail", "sync")
+        self.assertIn("remark: after a failed fsync (EIO), a process of the workload died: Abort",
+                      self.crash(OK, f"{write} || {die % 'ABRT'}", "ls", "--fail", "sync"))
+        for options in ((), ("--recorded",)):
+            self.crash(VIOLATION, f"{write}; {die % 'SEGV'}", "ls", *options)
+        self.write("known", self.report()["violations"][0]["cause"])
+        self.crash(OK, f"{die % 'SEGV'}; {write}", "ls", "--fail", "sync", "--accept", "known")
+        self.assertIn("a process of the recovery died: Segmentation fault", self.crash(
+            VIOLATION, "touch db/new", f"""f() {{ [ -e "$1/new" ] || {die % 'SEGV'}; }}; f"""))
 
 
 if __name__ == "__main__":

@@ -13,6 +13,7 @@
 
 #include "accepted_file.hpp"
 #include "command_verdict.hpp"
+#include "crashkit/directory/context.hpp"
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/subject.hpp"
 #include "crashkit/explain/text.hpp"
@@ -82,7 +83,7 @@ class CommandSubject final : public directory::Subject {
     const RunRequest& request_;
 };
 
-// Each run with a failing call needs the same input, so a pipe is replaced by a copy of its
+// Each run of the workload needs the same input, so a pipe is replaced by a copy of its
 // content. A pipe that stays silent is taken to be unused.
 Result<void> keep_input() {
     constexpr int kSilenceMilliseconds = 1000;
@@ -100,7 +101,7 @@ Result<void> keep_input() {
         if (::poll(&input, 1, kSilenceMilliseconds) <= 0) {
             if (!std::exchange(has_waited, true) && !Interruption::has_come())
                 std::fputs(
-                    "cinnabar: --fail waits for the end of standard input, which each run gets\n",
+                    "cinnabar: the test waits for the end of standard input, which each run gets\n",
                     stderr);
             continue;
         }
@@ -111,9 +112,9 @@ Result<void> keep_input() {
     }
     if (bytes > kBytesMax || ::lseek(copy.get(), 0, SEEK_CUR) != static_cast<off_t>(bytes) ||
         ::lseek(copy.get(), 0, SEEK_SET) != 0 || ::dup2(copy.get(), STDIN_FILENO) < 0)
-        return fail(Errc::invalid_argument, "--fail: cannot keep the standard input, of which " +
-                                                size_text(kBytesMax) +
-                                                " fit; redirect it from a file");
+        return fail(Errc::invalid_argument,
+                    "cannot keep the standard input for each run, as only " + size_text(kBytesMax) +
+                        " fit; redirect it from a file");
     return {};
 }
 
@@ -122,7 +123,7 @@ Result<void> keep_input() {
 Result<crash::Report> test_directory(const RunRequest& request) {
     auto accepted = read_accepted(request.accepted_file);
     if (!accepted) return fail(accepted.error());
-    if (request.options.failing_calls.any())
+    if (directory::reruns_workload(request.options))
         if (const auto kept = keep_input(); !kept) return fail(kept.error());
     bench::TerminalProgress progress;
     crash::DirectoryOptions options = request.options;

@@ -136,7 +136,8 @@ ExitCode crash_run(const RunRequest& verb) {
         return end_with(
             Error{Errc::invalid_argument, "--dir or --file is required; see --help", {}, {}},
             false);
-    if (verb.workload.empty() && !verb.options.uses_recording &&
+    if (verb.workload.empty() &&
+        (!verb.options.uses_recording || verb.options.failing_calls.restarts) &&
         (verb.replay.empty() || verb.directory.empty()))
         return end_with(
             Error{Errc::invalid_argument, "workload is required, after '--'; see --help", {}, {}},
@@ -283,15 +284,21 @@ void add_directory_options(CLI::App& app, RunRequest& verb, CLI::Option* directo
             ->transform(CLI::IsMember({"sync", "write", "rename", "kill"}, CLI::ignore_case)
                             .description(""))
             ->type_name("sync,write,rename,kill");
-    app.add_option("--fail-runs", calls.runs_max, "Maximum number of runs for --fail [50]")
-        ->needs(failing)
+    auto* restart =
+        app.add_flag("--restart", calls.restarts,
+                     "Run the workload again on crash images, and test what it acknowledges then; "
+                     "also after each call of --fail. DIR is rewritten before each run")
+            ->needs(directory);
+    const auto needs_runs = [failing, restart](const std::string&) {
+        return failing->empty() && restart->empty() ? "requires --fail or --restart" : "";
+    };
+    app.add_option("--fail-runs", calls.runs_max,
+                   "Maximum number of runs for --fail, and of restarts from crash images [50]")
+        ->check(needs_runs)
         ->check(number_from(1));
-    app.add_flag("--restart", calls.restarts,
-                 "After each failing call, run the workload once more with the page cache intact")
-        ->needs(failing);
     app.add_flag("--keep-going", calls.keeps_going,
-                 "Go on with --fail after a violation, and report each cause once")
-        ->needs(failing);
+                 "Go on with --fail and --restart after a violation, and report each cause once")
+        ->check(needs_runs);
     app.add_flag("--complete", verb.options.completes_rounds,
                  "Complete the rounds of the search however long that takes, so that the verdict "
                  "is the same on every machine")

@@ -145,7 +145,8 @@ struct Recording {
     bool has_output_dated_back = false;  // to the reply that led to it
     bool may_hide_early_reply = false;   // A sync lies between a reply and the date of its line.
     bool asks_for_io_uring = false;
-    std::string workload_end;  // as in a report
+    std::string workload_end;     // as in a report
+    std::string unnoticed_fault;  // A process has died of it, but the workload has ended well.
 };
 
 // Moves each print call to just before the call whose index `dates` gives for it, and its text

@@ -47,6 +47,18 @@ std::optional<__ptrace_syscall_info> call_of(pid_t thread) {
     throw_system_error("cannot read a system call of the workload, which needs Linux 5.3");
 }
 
+bool is_fault(int signal) {
+    return signal == SIGSEGV || signal == SIGBUS || signal == SIGFPE;
+}
+
+bool is_abort(int signal) {
+    return signal == SIGABRT || signal == SIGILL || signal == SIGTRAP || signal == SIGSYS;
+}
+
+std::string program_of(pid_t thread) {
+    return last_name_of(link_target(process_path(thread) + "/exe").value_or(""));
+}
+
 // One run of a job.
 class Session {
   public:
@@ -121,8 +133,8 @@ class Session {
     std::string names() const {
         std::set<std::string> distinct;
         for (const pid_t thread : threads_)
-            if (const auto program = link_target(process_path(thread) + "/exe"))
-                distinct.insert(in_quotes(last_name_of(*program)));
+            if (const std::string program = program_of(thread); !program.empty())
+                distinct.insert(in_quotes(program));
         std::string text;
         for (const std::string& name : distinct) text += (text.empty() ? "" : ", ") + name;
         return text;
@@ -170,13 +182,23 @@ class Session {
             if (thread == first_)
                 ending_ = WIFEXITED(status) ? Ending{Ending::Kind::exited, WEXITSTATUS(status)}
                                             : Ending{Ending::Kind::signalled, WTERMSIG(status)};
-            for (const int fatal : {SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGABRT, SIGTRAP, SIGSYS})
-                if (WIFSIGNALED(status) && WTERMSIG(status) == fatal && fatal_signal_ == 0)
-                    fatal_signal_ = fatal;
+            note_death(thread, WIFSIGNALED(status) ? WTERMSIG(status) : 0);
             threads_.erase(thread);
             abandon(thread);
             observer_.thread_ended(thread);
         }
+    }
+
+    // All threads of a process end with its signal, but only one of them has received it.
+    void note_death(pid_t thread, int signal) {
+        const auto program = signalled_programs_.extract(thread);
+        if (!is_fault(signal) && !is_abort(signal)) return;
+        if (fatal_signal_ == 0 || (is_fault(signal) && !is_fault(fatal_signal_))) {
+            fatal_signal_ = signal;
+            fatal_program_.clear();
+        }
+        if (program && signal == fatal_signal_ && fatal_program_.empty())
+            fatal_program_ = program.mapped();
     }
 
     void enter_waiting() {
@@ -211,6 +233,8 @@ class Session {
                                      ::ptrace(PTRACE_GETEVENTMSG, thread, nullptr, &child) == 0)
             observer_.process_started(static_cast<pid_t>(child));
         if (event == 0) observer_.before_signal(signal);
+        if (event == 0 && (is_fault(signal) || is_abort(signal)))
+            signalled_programs_[thread] = program_of(thread);
         resume(thread, PTRACE_CONT, event == 0 ? signal : 0);
     }
 
@@ -290,6 +314,7 @@ class Session {
         while (read_output()) {
         }
         ending.fatal_signal = fatal_signal_;
+        ending.fatal_program = fatal_program_;
         return ending;
     }
 
@@ -324,6 +349,8 @@ class Session {
     pid_t first_ = 0;
     std::optional<Ending> ending_;  // of the first process
     int fatal_signal_ = 0;
+    std::string fatal_program_;
+    std::map<pid_t, std::string> signalled_programs_;  // A program's name is gone when it has died.
     bool is_killed_ = false;
     std::set<pid_t> threads_;
     std::map<pid_t, Followed> followed_;
@@ -333,6 +360,15 @@ class Session {
 };
 
 }  // namespace
+
+bool Ending::has_fault() const {
+    return is_fault(fatal_signal);
+}
+
+std::string Ending::text_of_death() const {
+    return ::strsignal(fatal_signal) +
+           (fatal_program.empty() ? "" : " in " + printable(fatal_program));
+}
 
 int error_of(Fault fault) {
     if (fault == Fault::unsupported) return ENOSYS;

@@ -79,7 +79,13 @@ struct Ending {
     int number = 0;  // the exit code or the signal of the first process
     // The names of the programs that a job which waits for its descendants has timed out on.
     std::string running = {};
-    int fatal_signal = 0;  // Some process has died of this fault of its own, such as SIGSEGV.
+    // Some process has died of this signal of its own making. A fault takes the place of an abort.
+    int fatal_signal = 0;
+    std::string fatal_program = {};
+
+    // Unlike an abort or a trap, a fault such as SIGSEGV is never a way to stop on purpose.
+    bool has_fault() const;
+    std::string text_of_death() const;  // "Segmentation fault in server"
 
     // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 takes the implicit 0 for a pointer.
     friend auto operator<=>(const Ending&, const Ending&) = default;

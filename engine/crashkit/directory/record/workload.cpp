@@ -39,9 +39,8 @@ std::string last_words_in(int file) {
     const off_t end = ::lseek(file, 0, SEEK_END);
     std::string text(static_cast<size_t>(std::clamp<off_t>(end, 0, kBytesMax)), ' ');
     if (::pread(file, text.data(), text.size(), end - std::ssize(text)) < 0) return "";
-    std::ranges::replace(text, '\n', ' ');
-    text.erase(text.find_last_not_of(' ') + 1);
-    return text.empty() ? "" : in_quotes(text);
+    text.erase(text.find_last_not_of(" \n") + 1);
+    return text;
 }
 
 void find_operations(const Subject& subject, Recording& recording) {
@@ -51,61 +50,124 @@ void find_operations(const Subject& subject, Recording& recording) {
             recording.operations.push_back(time_of(call));
 }
 
+void require_restorable(const CallRecorder& recorder, const std::string& root) {
+    if (!recorder.can_be_restored())
+        throw_error(Errc::invalid_argument,
+                    "failing calls and restarts need to restore " + in_quotes(root) +
+                        " before each run, but it holds a mount point, a hard link to the "
+                        "outside, or a file of another user or group; test a copy of it");
+}
+
+Recording empty_recording(const Context& context) {
+    Recording recording(context.options.sector_bytes);
+    recording.root = context.places.directory;
+    return recording;
+}
+
+// Makes one recording, of a run of the workload, of a restart, or of both.
+class WorkloadTracer {
+  public:
+    WorkloadTracer(Context& context, Subject& subject, std::chrono::milliseconds time_max,
+                   const Injection& injection)
+        : context_(context),
+          subject_(subject),
+          time_max_(time_max),
+          hides_errors_(injection.fault != Fault::none || injection.restarts),
+          run_{empty_recording(context)},
+          recorder_(run_.recording, context.options, injection) {
+        if (reruns_workload(context.options)) require_restorable(recorder_, run_.recording.root);
+        context.progress = [this] {
+            return "recording: " + explain::count_text(run_.recording.calls.size(), "call");
+        };
+    }
+
+    void run() {
+        const auto begin = std::chrono::steady_clock::now();
+        run_.ending = trace(false, run_.last_words);
+        run_.time = std::chrono::duration_cast<std::chrono::milliseconds>(
+            std::chrono::steady_clock::now() - begin);
+        run_.has_injected = recorder_.faults().has_injected();
+        Recording& recording = run_.recording;
+        recording.workload_end = text_of_ending(run_.ending, time_max_);
+        if (recording.workload_end.empty() && run_.ending.has_fault())
+            recording.unnoticed_fault = run_.ending.text_of_death();
+    }
+
+    // `printed` is the output of an earlier run that is not in this recording.
+    void restart(std::string_view printed = "") {
+        if (run_.ending.kind == Ending::Kind::stopped) return;
+        run_.recording.output += printed;
+        recorder_.note_restart();
+        Restart restart{run_.recording.calls.size() - 1};
+        restart.ending = trace(true, restart.last_words);
+        if (restart.ending.kind == Ending::Kind::stopped) run_.ending = restart.ending;
+        run_.restart = std::move(restart);
+    }
+
+    WorkloadRun finish() {
+        context_.progress = [] { return "checking the recording"; };
+        if (run_.ending.kind == Ending::Kind::stopped) return std::move(run_);
+        recorder_.finish();
+        find_operations(subject_, run_.recording);
+        run_.fallible_calls = recorder_.faults().calls();
+        if (recorder_.has_assumed_stores())
+            context_.remark(
+                "a file was mapped for writing after a failed sync, and is assumed to be written "
+                "again there; to see which pages are, test on a disk with Linux 6.5 or later");
+        return std::move(run_);
+    }
+
+  private:
+    Ending trace(bool is_restart, std::string& last_words) {
+        const os::Descriptor errors(::memfd_create("cinnabar-errors", MFD_CLOEXEC));
+        if (::fcntl(errors.get(), F_SETFL, O_APPEND) != 0)
+            throw_system_error("cannot create a file");
+        const auto work = [&](int output) {
+            if (hides_errors_) ::dup2(errors.get(), STDERR_FILENO);
+            if (is_restart) ::setenv("CINNABAR_RESTARTED", "1", 1);
+            return subject_.work(run_.recording.output, output);
+        };
+        if (context_.input_at >= 0) ::lseek(STDIN_FILENO, context_.input_at, SEEK_SET);
+        Ending ending = context_.tracer.run({.body = work,
+                                             .watched = run_.recording.root,
+                                             .filter = Filter(Traced::workload),
+                                             .time_max = time_max_,
+                                             .waits_for_descendants = true,
+                                             .goes_on = context_.goes_on},
+                                            recorder_);
+        last_words = last_words_in(errors.get());
+        return ending;
+    }
+
+    Context& context_;
+    Subject& subject_;
+    const std::chrono::milliseconds time_max_;
+    const bool hides_errors_;
+    WorkloadRun run_;
+    CallRecorder recorder_;
+};
+
 }  // namespace
+
+Recording record_directory(const Context& context) {
+    Recording recording = empty_recording(context);
+    require_restorable(CallRecorder(recording, context.options), recording.root);
+    return recording;
+}
 
 WorkloadRun record_workload(Context& context, Subject& subject, std::chrono::milliseconds time_max,
                             const Injection& injection) {
-    WorkloadRun run{Recording(context.options.sector_bytes)};
-    Recording& recording = run.recording;
-    recording.root = context.places.directory;
-    context.progress = [&] {
-        return "recording: " + explain::count_text(recording.calls.size(), "call");
-    };
-    CallRecorder recorder(recording, context.options, injection);
-    if (context.options.failing_calls.any() && !recorder.can_be_restored())
-        throw_error(Errc::invalid_argument,
-                    "failing calls need to restore " + in_quotes(recording.root) +
-                        " before each run, but it holds a mount point, a hard link to the "
-                        "outside, or a file of another user or group; test a copy of it");
-    const os::Descriptor errors(::memfd_create("cinnabar-errors", MFD_CLOEXEC));
-    if (::fcntl(errors.get(), F_SETFL, O_APPEND) != 0) throw_system_error("cannot create a file");
-    const auto trace = [&](bool is_restart) {
-        const auto work = [&](int output) {
-            if (injection.fault != Fault::none || injection.restarts)
-                ::dup2(errors.get(), STDERR_FILENO);
-            if (is_restart) ::setenv("CINNABAR_RESTARTED", "1", 1);
-            return subject.work(recording.output, output);
-        };
-        if (context.input_at >= 0) ::lseek(STDIN_FILENO, context.input_at, SEEK_SET);
-        return context.tracer.run({.body = work,
-                                   .watched = recording.root,
-                                   .filter = Filter(Traced::workload),
-                                   .time_max = time_max,
-                                   .waits_for_descendants = true,
-                                   .goes_on = context.goes_on},
-                                  recorder);
-    };
-    const auto begin = std::chrono::steady_clock::now();
-    run.ending = trace(false);
-    run.time = std::chrono::duration_cast<std::chrono::milliseconds>(
-        std::chrono::steady_clock::now() - begin);
-    recording.workload_end = text_of_ending(run.ending, time_max);
-    run.has_injected = recorder.faults().has_injected();
-    if (injection.restarts && run.ending.kind != Ending::Kind::stopped) {
-        recorder.note_restart();
-        run.restart = trace(true);
-        if (run.restart->kind == Ending::Kind::stopped) run.ending = *run.restart;
-    }
-    if (run.ending.kind == Ending::Kind::stopped) return run;
-    run.last_words = last_words_in(errors.get());
-    recorder.finish();
-    find_operations(subject, recording);
-    run.fallible_calls = recorder.faults().calls();
-    if (recorder.has_assumed_stores())
-        context.remark(
-            "a file was mapped for writing after a failed sync, and is assumed to be written again "
-            "there; to see which pages are, test on a disk with Linux 6.5 or later");
-    return run;
+    WorkloadTracer tracer(context, subject, time_max, injection);
+    tracer.run();
+    if (injection.restarts) tracer.restart();
+    return tracer.finish();
+}
+
+WorkloadRun record_restart(Context& context, Subject& subject, std::chrono::milliseconds time_max,
+                           std::string_view printed) {
+    WorkloadTracer tracer(context, subject, time_max, {.restarts = true});
+    tracer.restart(printed);
+    return tracer.finish();
 }
 
 }  // namespace cinnabar::crash::directory

@@ -10,22 +10,36 @@
 
 namespace cinnabar::crash::directory {
 
+struct Restart {
+    size_t call = 0;  // It marks the restart in the recording.
+    Ending ending = {};
+    std::string last_words = {};
+};
+
 struct WorkloadRun {
     Recording recording;
     Ending ending = {};
     std::vector<FallibleCall> fallible_calls = {};
     std::chrono::milliseconds time{0};
-    // These are for a run with an injection.
+    // The rest is for the runs after the first.
     bool has_injected = false;
-    std::optional<Ending> restart = {};
-    std::string last_words = {};  // the end of its standard error, in quotes
+    std::string last_words = {};  // the end of its standard error
+    std::optional<Restart> restart = {};
 };
 
 // It is empty if the workload has ended well.
 std::string text_of_ending(const Ending& ending, std::chrono::milliseconds time_max);
 
-// A recording that the caller has stopped is incomplete. Throws NotModelled and Error.
+// The tested directory as it is now, without any calls. Throws Error if it could not be put back.
+Recording record_directory(const Context& context);
+
+// A recording that the caller has stopped is incomplete. Both functions throw NotModelled and
+// Error.
 WorkloadRun record_workload(Context& context, Subject& subject, std::chrono::milliseconds time_max,
                             const Injection& injection = {});
+// Records only a restart, which follows a power failure. The directory holds the crash image, which
+// is durable, and the recording's output begins with what was printed before the crash.
+WorkloadRun record_restart(Context& context, Subject& subject, std::chrono::milliseconds time_max,
+                           std::string_view printed);
 
 }  // namespace cinnabar::crash::directory

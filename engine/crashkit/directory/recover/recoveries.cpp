@@ -155,6 +155,10 @@ uint64_t Recoveries::pattern_of_changes(const DirectoryState& state,
     return known_.at(key_of(state, printed)).first.pattern_of_changes;
 }
 
+bool Recoveries::has_refused(const DirectoryState& state, std::string_view printed) {
+    return printed.empty() && verdict_on(outcome_of(state, printed), printed).is_refusal;
+}
+
 // Data that the directory held before the workload, and that the recovery accepts, is as good as
 // acknowledged.
 bool Recoveries::may_refuse() {
@@ -183,7 +187,12 @@ Verdict Recoveries::verdict_on(const Outcome& outcome, std::string_view printed)
     if (outcome.second.size() > Desk::kTextMax)
         return {ViolationKind::threw,
                 "the output of the recovery exceeds " + size_text(Desk::kTextMax)};
-    return subject_.judge(outcome.first, outcome.second, printed);
+    Verdict verdict = subject_.judge(outcome.first, outcome.second, printed);
+    // A script may overlook the death of a program, as in a pipeline.
+    if (outcome.first.has_fault() && (verdict.what.empty() || verdict.is_refusal))
+        return {ViolationKind::crashed,
+                "a process of the recovery died: " + outcome.first.text_of_death()};
+    return verdict;
 }
 
 }  // namespace cinnabar::crash::directory

@@ -31,6 +31,8 @@ class Recoveries {
     // Of a state that was judged: equal for recoveries that change their images in similar ways,
     // and 0 for one that changes nothing.
     uint64_t pattern_of_changes(const DirectoryState& state, std::string_view printed) const;
+    // Of a state that was judged: whether the recovery has refused it, rightly or not.
+    bool has_refused(const DirectoryState& state, std::string_view printed);
     // What is wrong without a crash, if the recovery fails both before and after the workload.
     std::optional<std::string> failure_without_a_crash();
     bool may_refuse();

@@ -29,7 +29,8 @@ void add_violations(Context& context, const Examination& examination,
             count_if_known(context.violations, found.violation))
             continue;
         if (examination.annotate) examination.annotate(found.violation);
-        if (examination.annotate && !images.empty() && !saved) {
+        if (examination.is_saved_with_violations && !found.violation.replay.empty() &&
+            !images.empty() && !saved) {
             size_t number = 2;
             while (std::filesystem::exists(recording_path(images, number))) ++number;
             saved =
@@ -43,7 +44,20 @@ void add_violations(Context& context, const Examination& examination,
     }
 }
 
+void add_accepted(Context& context, const Examination& examination, const Violation& violation) {
+    if (count_if_known(context.accepted, violation)) return;
+    context.accepted.emplace_back(violation).replay.clear();
+    if (examination.annotate) examination.annotate(context.accepted.back());
+}
+
 }  // namespace
+
+void add_finding(Context& context, const Examination& examination, Explanation found) {
+    if (context.accepted_causes.accepts(found.violation))
+        return add_accepted(context, examination, found.violation);
+    std::vector<Explanation> all{std::move(found)};
+    add_violations(context, examination, all);
+}
 
 std::string recording_path(const std::string& image_folder, size_t number) {
     return joined(image_folder, "cinnabar-recording") +
@@ -87,13 +101,11 @@ Examined examine(Context& context, const Examination& examination) {
     report.recoveries = recoveries.count();
     reconcile_orders(recording, search.found());
     add_violations(context, examination, search.found());
-    for (const Explanation& one : execution.accepted()) {
-        if (count_if_known(context.accepted, one.violation)) continue;
-        context.accepted.emplace_back(one.violation).replay.clear();
-        if (examination.annotate) examination.annotate(context.accepted.back());
-    }
+    for (const Explanation& one : execution.accepted())
+        add_accepted(context, examination, one.violation);
     examined.time_max = search.time().time_max();
     examined.repaired = execution.repaired_images();
+    examined.restart_images = std::move(execution.restart_images());
     examined.repaired_count = execution.repaired_count();
     examined.has_completed_rounds = execution.has_completed_rounds();
     examined.refusals = recoveries.refusals();

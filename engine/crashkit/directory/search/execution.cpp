@@ -70,7 +70,7 @@ void TimelineExecution::try_likely(const LikelyImage& image) {
     if (!is_allowed || (!is_certain && !may_try_likely())) return;
     image.put_into(crash_point(image.point), timeline_.recording());
     const size_t judged = judged_.size();
-    if (search_.try_image(point_at(image.point, !image.is_extreme()), is_certain))
+    if (search_.try_image(point_at(image.point, image), is_certain))
         not_extreme_[image.point] += image.is_extreme() ? 0 : 1;
     if (!is_certain) optional_ += judged_.size() - judged;
     ++tried_in_.at(static_cast<size_t>(image.round));
@@ -107,14 +107,14 @@ CrashPoint& TimelineExecution::crash_point(size_t index) {
 }
 
 // The verdicts are taken in the order of the images, so the number of jobs changes no report.
-Search::Point TimelineExecution::point_at(size_t index, bool has_one_loss) {
+Search::Point TimelineExecution::point_at(size_t index, std::optional<LikelyImage> likely) {
     CrashPoint& point = crash_point(index);
-    const auto recover = [this, &point, index, has_one_loss] {
+    const auto recover = [this, &point, index, likely] {
         DirectoryState state = point.state();
         const std::string_view printed = timeline_.output_before(point.time());
         if (!judged_.emplace(state.hash(), printed.size()).second) return;
         recoveries_.prepare(state, printed);
-        pending_.push_back({index, point.selection(), std::move(state), has_one_loss});
+        pending_.push_back({index, point.selection(), std::move(state), likely});
         settle(4 * (recoveries_.jobs() - 1));
     };
     return {index, point.newest(), point.lines(), point.image(), recover};
@@ -126,15 +126,26 @@ void TimelineExecution::settle(size_t pending_max) {
         const std::string_view printed =
             timeline_.output_before(timeline_.crash_points()[image.point]);
         const Verdict verdict = recoveries_.judge(image.state, printed, true);
-        if (!verdict.what.empty()) {
+        if (verdict.what.empty())
+            add_success(image, printed);
+        else
             add_failure(image, verdict);
-        } else if (const uint64_t pattern = recoveries_.pattern_of_changes(image.state, printed)) {
-            ++repaired_count_;
-            auto& alike = repaired_[pattern];
-            if (alike.size() < options_.recovery_crashes_max)
-                alike.push_back({image.state, image.point});
-        }
     }
+}
+
+void TimelineExecution::add_success(const Pending& image, std::string_view printed) {
+    if (const uint64_t pattern = recoveries_.pattern_of_changes(image.state, printed)) {
+        ++repaired_count_;
+        auto& alike = repaired_[pattern];
+        if (alike.size() < options_.recovery_crashes_max)
+            alike.push_back({image.state, image.point});
+    }
+    if (!scope_.keeps_restart_images || recoveries_.has_refused(image.state, printed)) return;
+    restart_images_.add({image.point, image.selection, image.likely},
+                        image.likely && !image.likely->is_extreme()
+                            ? rounds_.pattern_of(timeline_.recording().calls[image.likely->call])
+                            : rounds_.pattern_of_point(timeline_, image.point),
+                        context_.options.failing_calls.runs_max);
 }
 
 // A known violation explains an image that fails like it, unless that comes earlier or lacks the
@@ -184,7 +195,9 @@ std::vector<Explanation> TimelineExecution::explain(const Pending& image, CrashP
     const auto is_accepted = [&](const Explanation& one) {
         return context_.accepted_causes.accepts(one.violation);
     };
-    Explanation one = reduced(image.has_one_loss || scope_.target != nullptr);
+    // The failure of an image with one loss needs no simpler one in its place.
+    const bool has_one_loss = image.likely && !image.likely->is_extreme();
+    Explanation one = reduced(has_one_loss || scope_.target != nullptr);
     // A simpler failure that is accepted must not take the place of another one.
     if (is_accepted(one) && !is_same_failure(verdict, one.violation)) one = reduced(true);
     if (!is_accepted(one)) return {std::move(one)};

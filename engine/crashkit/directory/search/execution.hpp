@@ -13,6 +13,7 @@
 
 #include "crashkit/crash/search.hpp"
 #include "crashkit/directory/search/explanation.hpp"
+#include "crashkit/directory/search/restart_images.hpp"
 #include "crashkit/directory/search/rounds.hpp"
 
 namespace cinnabar::crash::directory {
@@ -30,6 +31,7 @@ struct Scope {
     const Explanation* target = nullptr;
     // Whether a recovery that fails without a crash, before and after, prevents a verdict.
     bool checks_recovery = false;
+    bool keeps_restart_images = false;
     // The failure or crash that came before. It ends the causes of the violations.
     std::string circumstance = {};
     const Recording* without_failure = nullptr;  // as for call_in_cause
@@ -54,6 +56,7 @@ class TimelineExecution final : public Execution {
     // Recoveries that look alike take turns in it.
     std::vector<RepairedImage> repaired_images() const;
     uint64_t repaired_count() const { return repaired_count_; }
+    RestartImages& restart_images() { return restart_images_; }
     bool has_completed_rounds() const;
     Report report() const;  // It has no violations.
 
@@ -68,15 +71,16 @@ class TimelineExecution final : public Execution {
         size_t point = 0;
         explain::Lines selection;
         DirectoryState state;
-        bool has_one_loss = false;  // Its failure needs no simpler one in its place.
+        std::optional<LikelyImage> likely;
     };
 
     void try_target();
     void try_likely(const LikelyImage& image);
     bool may_try_likely() const { return search_.has_time() || optional_ < scope_.images_min; }
     CrashPoint& crash_point(size_t index);
-    Search::Point point_at(size_t index, bool has_one_loss = false);
+    Search::Point point_at(size_t index, std::optional<LikelyImage> likely = {});
     void settle(size_t pending_max);
+    void add_success(const Pending& image, std::string_view printed);
     void add_failure(const Pending& image, const Verdict& verdict);
     std::vector<Explanation> explain(const Pending& image, CrashPoint& point,
                                      const Verdict& verdict);
@@ -99,6 +103,7 @@ class TimelineExecution final : public Execution {
     std::vector<Explanation> accepted_;
     std::map<uint64_t, std::vector<RepairedImage>> repaired_;  // by the pattern of the changes
     uint64_t repaired_count_ = 0;
+    RestartImages restart_images_;
     std::array<uint64_t, kRounds> tried_in_ = {};
     uint64_t optional_ = 0;              // likely images that were recovered and not certain
     std::vector<uint64_t> not_extreme_;  // the other likely images, at each point

@@ -55,6 +55,30 @@ Violation crash_at(const Timeline& timeline, size_t index) {
     return crash;
 }
 
+// The token lists the lines that differ from one of the two extremes, whichever are fewer.
+std::string token_of(CrashPoint& point, size_t index, uint32_t workload) {
+    explain::Lines lost, survived;
+    for (const auto& [line, value] : point.selection()) {
+        if (value != point.lines().at(line).newest()) lost[line] = value;
+        if (value != sim::Line()) survived[line] = value;
+    }
+    explain::Replay replay;
+    replay.build = explain::build_of_program();
+    replay.workload = workload;
+    replay.crash_point = index + 1;
+    replay.all_survives = lost.size() <= survived.size();
+    replay.set_lines(point.lines(), replay.all_survives ? lost : survived);
+    replay.sum = explain::sum_of(point.image().image());
+    return replay.text();
+}
+
+std::function<Result<void>(const std::string& path)> image_writer(const Recording& recording,
+                                                                  DirectoryState state) {
+    return [&recording, state = std::move(state)](const std::string& path) {
+        return caught_any([&] { DirectoryImage(recording, path).install(state); });
+    };
+}
+
 void reconcile_orders(const Recording& recording, std::vector<Explanation>& all) {
     const auto call_of = [](const auto& store) { return store ? store->call : UINT64_MAX; };
     for (Explanation& one : all) {
@@ -113,9 +137,7 @@ Explanation Explainer::explain(size_t index, CrashPoint& point, Verdict verdict,
     const std::vector<bool> survives = point.survivors();
     for (size_t at = 0; at < survives.size(); ++at)
         if (!survives[at]) explanation.lost_changes.push_back(point.pending()[at]);
-    explanation.write_image = [&recording, state = point.state()](const std::string& path) {
-        return caught_any([&] { DirectoryImage(recording, path).install(state); });
-    };
+    explanation.write_image = image_writer(recording, point.state());
     if (!options_.page_folder.empty()) add_page(timeline_, point, subject_, explanation);
     return explanation;
 }

@@ -13,6 +13,12 @@ namespace cinnabar::crash::directory {
 // A violation with only the place of the crash point with this index.
 Violation crash_at(const Timeline& timeline, size_t index);
 
+// The replay token of the image that the crash point with this index holds.
+std::string token_of(CrashPoint& point, size_t index, uint32_t workload);
+// For Explanation::write_image. The recording outlives the result.
+std::function<Result<void>(const std::string& path)> image_writer(const Recording& recording,
+                                                                  DirectoryState state);
+
 // Rewrites the orders of two violations that ask for opposite ones.
 void reconcile_orders(const Recording& recording, std::vector<Explanation>& all);
 

@@ -1,7 +1,5 @@
 #include "crashkit/directory/search/failing_calls.hpp"
 
-#include <unistd.h>
-
 #include <algorithm>
 #include <random>
 #include <tuple>
@@ -10,6 +8,7 @@
 #include "crashkit/directory/model/call_text.hpp"
 #include "crashkit/directory/model/similar_names.hpp"
 #include "crashkit/directory/search/causes.hpp"
+#include "crashkit/directory/search/endings.hpp"
 #include "crashkit/directory/search/turns.hpp"
 #include "crashkit/explain/violation.hpp"
 
@@ -17,8 +16,6 @@ namespace cinnabar::crash::directory {
 
 namespace {
 
-constexpr size_t kPointsAfterAFailure = 3;  // They are tested whatever the time.
-constexpr std::chrono::milliseconds kShortestPatience(10'000);
 constexpr uint32_t kRefusalsOfAFullDisk = 8;
 
 // The most telling failure of each kind of call comes first.
@@ -66,23 +63,20 @@ std::string aftermath_of(const Injection& injection) {
 
 class FailingRuns {
   public:
-    FailingRuns(Context& context, const WorkloadRun& first, Subject& subject, Examined& examined)
-        : context_(context), first_(first), subject_(subject), examined_(examined) {}
+    explicit FailingRuns(Reruns& reruns) : reruns_(reruns), context_(reruns.context()) {}
 
     void run() {
-        const std::vector<Injection> all = injections_for(first_, context_.options);
+        const std::vector<Injection> all = injections_for(reruns_.first(), context_.options);
         const auto runs = std::min<uint64_t>(all.size(), context_.options.failing_calls.runs_max);
-        Report& report = examined_.report;
+        Report& report = reruns_.examined().report;
         if (all.empty())
             context_.remark("the workload makes no call of the kinds that were to fail");
-        if (std::ranges::any_of(all, &Injection::restarts)) require_second_run();
-        for (size_t at = 0; at < runs && goes_on(); ++at)
-            run_with(all[at], examined_.time_max / static_cast<int64_t>(runs) +
-                                  std::chrono::milliseconds(1));
+        if (std::ranges::any_of(all, &Injection::restarts)) reruns_.require_second_run();
+        for (size_t at = 0; at < runs && reruns_.goes_on(); ++at) run_with(all[at], runs);
         report.rounds +=
             text_of_stage("failing calls", report.failing_runs, all.size(), unfinished_) +
             (runs < all.size() ? " (see --fail-runs)" : "");
-        if (is_interrupted_ || report.failing_runs + missed_ < runs) report.stopped = true;
+        if (reruns_.is_interrupted() || report.failing_runs + missed_ < runs) report.stopped = true;
         if (missed_ == 0) return;
         const std::string cause =
             "the workload does not repeat its calls: " + std::to_string(missed_) + " of " +
@@ -96,112 +90,77 @@ class FailingRuns {
     }
 
   private:
-    bool goes_on() const {
-        return !is_interrupted_ &&
-               (context_.violations.empty() || context_.options.failing_calls.keeps_going);
-    }
-
-    std::chrono::milliseconds patience() const {
-        const DirectoryOptions& options = context_.options;
-        if (options.completes_rounds) return options.workload_time_max;
-        return std::min(options.workload_time_max, std::max(kShortestPatience, 10 * first_.time));
-    }
-
-    WorkloadRun record(const Injection& injection) {
-        DirectoryImage(first_.recording, first_.recording.root)
-            .install(DirectoryState(first_.recording));
-        WorkloadRun run = record_workload(context_, subject_, patience(), injection);
-        context_.progress = [] { return "restarting the workload"; };
-        is_interrupted_ = run.ending.kind == Ending::Kind::stopped;
-        return run;
-    }
-
-    // Otherwise each restart would do nothing, or would look like a violation.
-    void require_second_run() try {
-        const WorkloadRun run = record({.restarts = true});
-        if (is_interrupted_) return;
+    void run_with(const Injection& injection, uint64_t runs) {
+        const WorkloadRun run = reruns_.record(injection);
+        if (reruns_.is_interrupted()) return;
         const Recording& recording = run.recording;
-        std::string wrong = text_of_ending(run.restart.value(), patience());
-        if (!wrong.empty() && !run.last_words.empty()) wrong += ": " + run.last_words;
-        // An accepted violation may show here too. The searches then tell it from others.
-        if (wrong.empty() && context_.accepted.empty())
-            wrong = Recoveries(context_, recording, subject_, 1)
-                        .judge(final_state_of(recording), recording.output)
-                        .what;
-        if (!wrong.empty())
-            throw_error(Errc::invalid_argument,
-                        "restarts need a workload that can run twice in its directory, and a "
-                        "recovery that accepts the output of both runs; the second finds "
-                        "CINNABAR_RESTARTED=1. Without any failure: " +
-                            wrong);
-    } catch (const Stopped&) {
-        is_interrupted_ = true;
-    }
-
-    // A program may stop with an error after a failed call, but it should start again.
-    void remark_on(const WorkloadRun& run, const Ending& ending, size_t failure, bool is_restart) {
-        std::string what = text_of_ending(ending, patience());
-        if (ending.fatal_signal != 0)
-            what =
-                std::string("a process of the workload died: ") + ::strsignal(ending.fatal_signal);
-        else if (what.empty() || (ending.kind == Ending::Kind::exited && !is_restart))
-            return;
-        context_.remark(
-            "after a " + run.recording.calls[failure].function +
-                (is_restart ? " and a restart, " : ", ") + what,
-            "first after the " + text_of_call(run.recording, failure) +
-                (run.last_words.empty() ? "" : ", with the standard error " + run.last_words));
-    }
-
-    void run_with(const Injection& injection, std::chrono::milliseconds time) {
-        const DirectoryOptions& options = context_.options;
-        Report& report = examined_.report;
-        const WorkloadRun run = record(injection);
-        if (is_interrupted_) return;
-        const std::vector<Call>& calls = run.recording.calls;
+        const std::vector<Call>& calls = recording.calls;
         const auto failure = static_cast<size_t>(
             std::ranges::find(calls, Call::Action::failure, &Call::action) - calls.begin());
         if (!run.has_injected || failure == calls.size()) {
             ++missed_;
-            last_miss_ = run.recording.workload_end;
+            last_miss_ = recording.workload_end;
             return;
         }
-        ++report.failing_runs;
-        remark_on(run, run.ending, failure, false);
-        if (run.restart) remark_on(run, *run.restart, failure, true);
-        Examination examination{
-            .recording = run.recording,
-            .subject = subject_,
-            .options = options.search,
-            .scope = {.after = time_of(failure),
-                      .certain_points = kPointsAfterAFailure,
-                      .time_max = time,
-                      .images_min = kSecondImagesMin,
-                      .circumstance =
-                          "after the " + call_in_cause(run.recording, failure, first_.recording),
-                      .without_failure = &first_.recording},
-            .jobs = options.jobs,
-            .stage = "failing call " + std::to_string(report.failing_runs) + ", ",
-            .annotate = [&](Violation& violation) {
-                violation.where +=
-                    ", after the " + text_of_call(run.recording, failure) + aftermath_of(injection);
-                violation.since =
-                    "the run has no violation without that failure, among the images tried";
-            }};
-        examination.options.fixes_max = examination.options.recovery_crashes_max = 0;
-        Examined one = examine(context_, examination);
-        Report& found = one.report;
-        unfinished_ += one.has_completed_rounds ? 0 : 1;
-        report.recoveries += found.recoveries;
-        report.stopped = report.stopped || found.stopped;
-        is_interrupted_ = one.is_interrupted;
+        const uint64_t number = ++reruns_.examined().report.failing_runs;
+        Examination examination = reruns_.examination_of(run, failure, runs);
+        examination.scope.circumstance =
+            "after the " + call_in_cause(recording, failure, reruns_.first().recording);
+        examination.stage = "failing call " + std::to_string(number) + ", ";
+        examination.annotate = [&](Violation& violation) {
+            violation.where +=
+                ", after the " + text_of_call(recording, failure) + aftermath_of(injection);
+            violation.since =
+                "the run has no violation without that failure, among the images tried";
+        };
+        unfinished_ += reruns_.search(examination) ? 0 : 1;
+        const std::string after = "a " + calls[failure].function;
+        const std::string example = "the " + text_of_call(recording, failure);
+        if (run.ending.has_fault())
+            reruns_.add_ending(examination,
+                               {fault_of_workload(run.ending.text_of_death(), run.last_words)});
+        else
+            reruns_.remark_on(run.ending, run.last_words, after, example);
+        if (!run.restart) return;
+        if (const auto failed = reruns_.failure_of_restart(run))
+            reruns_.unless_stopped([&] { add_failed_restart(run, examination, *failed); });
+        else
+            reruns_.remark_on(run.restart->ending, run.restart->last_words,
+                              after + " and a restart", example);
     }
 
+    // The violation's image is the directory as the restart found it. A program need not start on
+    // a directory that its recovery may refuse.
+    void add_failed_restart(const WorkloadRun& run, const Examination& examination,
+                            const Violation& violation) {
+        const Recording& recording = run.recording;
+        const size_t restart = run.restart.value().call;
+        const Timeline timeline(recording, context_.options.model);
+        Explanation found{violation};
+        DirectoryState state(recording);
+        if (const std::vector<Time>& points = timeline.crash_points(); !points.empty()) {
+            const size_t index =
+                std::min(timeline.points_until(time_of(restart)), points.size() - 1);
+            CrashPoint point(timeline, points[index]);
+            point.lose([&](uint32_t change) { return recording.changes[change].call > restart; });
+            found.violation.replay =
+                token_of(point, index, checksum_of(recording, context_.options.model));
+            state = point.state();
+        }
+        if (recording.calls[restart].printed == 0 && !run.restart->ending.has_fault()) {
+            Recoveries recoveries(context_, recording, reruns_.subject(), 1);
+            if (recoveries.has_refused(state, "") && recoveries.may_refuse())
+                return context_.remark(
+                    "a restart fails on a directory that the recovery refuses, which is accepted "
+                    "before the first output",
+                    examination.scope.circumstance);
+        }
+        found.write_image = image_writer(recording, std::move(state));
+        reruns_.add_ending(examination, std::move(found));
+    }
+
+    Reruns& reruns_;
     Context& context_;
-    const WorkloadRun& first_;
-    Subject& subject_;
-    Examined& examined_;
-    bool is_interrupted_ = false;
     uint64_t unfinished_ = 0;
     uint64_t missed_ = 0;
     std::string last_miss_;  // how that run ended, if not well
@@ -209,20 +168,8 @@ class FailingRuns {
 
 }  // namespace
 
-void fail_calls(Context& context, const WorkloadRun& first, Subject& subject, Examined& examined) {
-    const auto restore = [&] {
-        DirectoryImage(first.recording, first.recording.root)
-            .install(final_state_of(first.recording));
-        if (::syncfs(open_to_read(first.recording.root).get()) != 0)
-            throw_system_error("cannot sync the tested directory");
-    };
-    try {
-        FailingRuns(context, first, subject, examined).run();
-    } catch (...) {
-        restore();
-        throw;
-    }
-    restore();
+void fail_calls(Reruns& reruns) {
+    FailingRuns(reruns).run();
 }
 
 }  // namespace cinnabar::crash::directory

@@ -107,7 +107,8 @@ Examined crash_one(Context& context, const Timeline& timeline, const RepairedIma
                                        .circumstance = "during recovery"},
                              .may_refuse = examined.refusals > 0,
                              .stage = "during recovery, ",
-                             .annotate = annotate});
+                             .annotate = annotate,
+                             .is_saved_with_violations = true});
 }
 
 }  // namespace

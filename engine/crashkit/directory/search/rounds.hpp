@@ -45,6 +45,8 @@ class Rounds {
 
     std::optional<LikelyImage> next(bool only_extremes);
     uint64_t images_in(Round round) const { return images_.at(static_cast<size_t>(round)); }
+    // Equal for calls that look alike.
+    std::string pattern_of(const Call& call) const;
     // Equal for crash points that look alike.
     std::string pattern_of_point(const Timeline& timeline, size_t point) const;
 
@@ -61,7 +63,6 @@ class Rounds {
     };
     using Groups = std::map<std::pair<Round, std::string>, Group>;
 
-    std::string pattern_of(const Call& call) const;
     void add(const std::string& pattern, const LikelyImage& image, size_t last_point);
     void add_call(const Timeline& timeline, size_t first_point, size_t begin, size_t end);
     LikelyImage take();
