@@ -6,7 +6,9 @@
 #include <sys/wait.h>
 
 #include <array>
+#include <atomic>
 #include <deque>
+#include <thread>
 #include <vector>
 
 #include "crashkit/directory/fixture.hpp"
@@ -59,6 +61,17 @@ class Submitter {
     std::deque<iocb> requests_;
     std::deque<Block> blocks_;
 };
+
+iocb* reporting_to(int event, iocb* request) {
+    request->aio_flags = IOCB_FLAG_RESFD;
+    request->aio_resfd = static_cast<uint32_t>(event);
+    return request;
+}
+
+void wait_for(int event) {
+    pollfd readable{event, POLLIN, 0};
+    must(::poll(&readable, 1, -1));
+}
 
 // A state is the first letter of each block.
 class Asynchronous : public DirectoryTest {
@@ -150,17 +163,44 @@ TEST_F(Asynchronous, ADurableDirectWriteCountsWhenItIsCollected) {
     EXPECT_EQ(states_after(O_DIRECT | O_DSYNC, workload), (States{"X.", "XY"}));
 }
 
-TEST_F(Asynchronous, AnEventfdTellsOfACompletion) {
-    const auto workload = [](Submitter& aio) {
-        iocb* request = aio.write('X', 0);
-        pollfd event{must(::eventfd(0, 0)), POLLIN, 0};
-        request->aio_flags = IOCB_FLAG_RESFD;
-        request->aio_resfd = static_cast<uint32_t>(event.fd);
-        aio.submit({request});
-        must(::poll(&event, 1, -1));
-        must(::fsync(aio.file));
+TEST_F(Asynchronous, AnEventfdTellsOfACompletionOnlyWhenItIsAsked) {
+    const auto states_with = [this](const std::function<void(int)>& after_submission) {
+        return states_after(O_DIRECT, [&](Submitter& aio) {
+            const int event = must(::eventfd(0, 0));
+            aio.submit({reporting_to(event, aio.write('X', 0))});
+            after_submission(event);
+            must(::fsync(aio.file));
+        });
     };
-    EXPECT_EQ(states_after(O_DIRECT, workload), States{"X."});
+    EXPECT_EQ(states_with(wait_for), States{"X."});
+    EXPECT_EQ(states_with([](int event) {
+                  eventfd_t count = 0;
+                  must(::eventfd_read(event, &count));
+              }),
+              States{"X."});
+    EXPECT_EQ(states_with([](int) { ::getppid(); }), (States{"..", "X."}));
+}
+
+TEST_F(Asynchronous, ADurableWriteWithAnEventfdCanBeAcknowledgedTooEarly) {
+    const auto workload = [](Submitter& aio) {
+        aio.submit({reporting_to(must(::eventfd(0, 0)), aio.write('X', 0))});
+    };
+    EXPECT_EQ(states_after(O_DIRECT | O_DSYNC, workload), (States{"..", "X."}));
+}
+
+TEST_F(Asynchronous, AnotherThreadMayWaitForTheEventfd) {
+    const auto workload = [](Submitter& aio) {
+        const int event = must(::eventfd(0, 0));
+        std::atomic<bool> is_complete = false;
+        std::thread([&] {
+            wait_for(event);
+            is_complete = true;
+            ::pause();
+        }).detach();
+        aio.submit({reporting_to(event, aio.write('X', 0))});
+        while (!is_complete) std::this_thread::yield();
+    };
+    EXPECT_EQ(states_after(O_DIRECT | O_DSYNC, workload), States{"X."});
 }
 
 TEST_F(Asynchronous, TheEndOfAProcessCompletesItsRequests) {

@@ -264,6 +264,10 @@ void CallRecorder::end(const FileCall& call, std::optional<int64_t> result) {
     for (Call& made : std::span(recording_.calls).subspan(before)) made.site = site->second;
 }
 
+void CallRecorder::before_any_call(pid_t thread, uint64_t number) {
+    if (may_show_events(number)) parts_.note_events_shown(thread);
+}
+
 void CallRecorder::before_signal(int signal) {
     if (signal != SIGCHLD && signal != SIGURG) replies_.note_signal();
 }
@@ -370,7 +374,7 @@ void CallRecorder::end_on_file(const FileCall& call, InFlight flight, uint64_t l
     }
     if (may_outlast_submission(call))
         parts_.add({call.thread, flight.context, call.completion, flight.node, call.path,
-                    sectors_since(recording_, first_change), std::move(sync)});
+                    sectors_since(recording_, first_change), std::move(sync), call.has_eventfd});
     else if (sync)
         add_sync(*std::move(sync));
 }
@@ -443,8 +447,14 @@ void CallRecorder::end_sync(const FileCall& call, const InFlight& flight, int er
         Sync sync{kind, time_of(recording_.calls.size()), flight.covers, node, range};
         sync.too_late = flight.too_late;
         if (may_outlast_submission(call))
-            return parts_.add(
-                {call.thread, flight.context, call.completion, node, path, {}, std::move(sync)});
+            return parts_.add({call.thread,
+                               flight.context,
+                               call.completion,
+                               node,
+                               path,
+                               {},
+                               std::move(sync),
+                               call.has_eventfd});
         if (error != 0) {
             add_failed_sync(call, flight, std::move(sync), path, failure_text(function, error));
             continue;

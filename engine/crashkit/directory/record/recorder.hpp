@@ -35,6 +35,8 @@ class CallRecorder final : public Observer {
     void output(std::string_view bytes) override;
     bool before_output(const FileCall& call) override;
     void after_output() override { output_date_.reset(); }
+    bool watches_all_calls(pid_t thread) const override { return parts_.awaits_event(thread); }
+    void before_any_call(pid_t thread, uint64_t number) override;
     void before_signal(int signal) override;
     void process_started(pid_t process) override { faults_.errors().process_started(process); }
     void thread_ended(pid_t thread) override;

@@ -2,9 +2,11 @@
 
 #include <fcntl.h>
 #include <linux/aio_abi.h>
+#include <seccomp.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <map>
 
@@ -50,6 +52,12 @@ bool ends_with(const FileCall& call, pid_t thread) {
                      F_OK) == 0);
 }
 
+// The directory of a process's threads has two links, and one for each thread.
+bool is_only_thread(pid_t thread) {
+    struct stat threads = {};
+    return ::stat((process_path(thread) + "/task").c_str(), &threads) == 0 && threads.st_nlink == 3;
+}
+
 }  // namespace
 
 uint32_t next_completion(const FileCall& submission) {
@@ -87,8 +95,32 @@ void await_parts(FileCall& submission, uint64_t accepted, uint32_t first_complet
 }
 
 bool may_outlast_submission(const FileCall& part) {
-    return part.control_block != 0 && !part.has_eventfd &&
-           (part.is_sync() || (part.flags & O_DIRECT) != 0);
+    return part.control_block != 0 && (part.is_sync() || (part.flags & O_DIRECT) != 0) &&
+           (!part.has_eventfd || is_only_thread(part.thread));
+}
+
+// A new thread or process could wait in its place.
+bool may_show_events(uint64_t system_call) {
+    static constexpr std::array kNames{
+        "read",     "readv",      "preadv2",     "splice",        "recvfrom",
+        "recvmsg",  "recvmmsg",   "poll",        "ppoll",         "select",
+        "pselect6", "epoll_wait", "epoll_pwait", "epoll_pwait2",  "futex",
+        "wait4",    "waitid",     "pause",       "rt_sigsuspend", "rt_sigtimedwait",
+        "clone",    "clone3",     "fork",        "vfork"};
+    return std::ranges::any_of(kNames, [&](const char* name) {
+        return ::seccomp_syscall_resolve_name(name) == static_cast<int>(system_call);
+    });
+}
+
+bool PartsInProgress::awaits_event(pid_t thread) const {
+    return std::ranges::any_of(parts_, [&](const Part& part) {
+        return part.thread == thread && part.has_eventfd && !part.may_be_known;
+    });
+}
+
+void PartsInProgress::note_events_shown(pid_t thread) {
+    for (Part& part : parts_)
+        if (part.thread == thread && part.has_eventfd) part.may_be_known = true;
 }
 
 // Both io_getevents and a program that reads the ring itself advance its head.
@@ -96,6 +128,8 @@ std::vector<PartsInProgress::Part> PartsInProgress::take_completed(const FileCal
     std::map<std::pair<pid_t, uint64_t>, RingHeader> rings;
     const auto completed =
         std::stable_partition(parts_.begin(), parts_.end(), [&](const Part& part) {
+            // Another process may share the eventfd.
+            if (part.may_be_known || (part.has_eventfd && call.thread != part.thread)) return false;
             const auto [ring, is_new] = rings.try_emplace({part.thread, part.context});
             if (is_new && !ends_with(call, part.thread))
                 ring->second = ring_at(part.thread, part.context);

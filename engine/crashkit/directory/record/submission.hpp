@@ -20,9 +20,12 @@ uint32_t next_completion(const FileCall& submission);
 // those that have succeeded, each write with its length. Throws NotModelled if one does not end.
 void await_parts(FileCall& submission, uint64_t accepted, uint32_t first_completion);
 
-// Linux completes a buffered write within io_submit. A program with an eventfd can know of a
-// completion that it has not collected.
+// Linux completes a buffered write within io_submit. An eventfd can tell of a completion that has
+// not been collected, and another thread of the process may be waiting for it already.
 bool may_outlast_submission(const FileCall& part);
+
+// Whether a thread can learn of an eventfd's state by this system call, or from another process.
+bool may_show_events(uint64_t system_call);
 
 class PartsInProgress {
   public:
@@ -34,9 +37,14 @@ class PartsInProgress {
         std::string path;
         std::vector<uint32_t> sectors;  // indices into Recording::changes
         std::optional<Sync> sync;       // It takes effect at the completion.
+        bool has_eventfd = false;
+        bool may_be_known = false;  // The eventfd may have told of its completion.
     };
 
     void add(Part part) { parts_.push_back(std::move(part)); }
+    // Whether the thread has a part of whose completion an eventfd may still tell.
+    bool awaits_event(pid_t thread) const;
+    void note_events_shown(pid_t thread);
     // Removes those that have completed by the time of this call.
     std::vector<Part> take_completed(const FileCall& call);
     // The changes that a sync of this node does not cover. Zero stands for all nodes.

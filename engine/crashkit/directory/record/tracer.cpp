@@ -36,7 +36,7 @@ constexpr long kTraceOptions = PTRACE_O_TRACESECCOMP | PTRACE_O_TRACESYSGOOD | P
                                PTRACE_O_EXITKILL;
 
 // A thread may be killed at any moment, so a failure is not an error. Its end is reported next.
-void resume(pid_t thread, __ptrace_request how = PTRACE_CONT, long signal = 0) {
+void resume(pid_t thread, __ptrace_request how, long signal = 0) {
     ::ptrace(how, thread, nullptr, signal);
 }
 
@@ -214,12 +214,19 @@ class Session {
         }
     }
 
+    void go_on(pid_t thread, long signal = 0) const {
+        resume(thread, observer_.watches_all_calls(thread) ? PTRACE_SYSCALL : PTRACE_CONT, signal);
+    }
+
     void handle_stop(pid_t thread, int signal, int event) {
         if (event == PTRACE_EVENT_SECCOMP) return waiting_.push_back(thread);
         if (signal == (SIGTRAP | 0x80)) {
             const auto call = call_of(thread);
-            leave(thread, call ? std::optional(call->exit.rval) : std::nullopt);
-            return resume(thread);
+            if (call && call->op == PTRACE_SYSCALL_INFO_ENTRY)
+                observer_.before_any_call(thread, call->entry.nr);
+            else
+                leave(thread, call ? std::optional(call->exit.rval) : std::nullopt);
+            return go_on(thread);
         }
         if (event == PTRACE_EVENT_STOP && signal != SIGTRAP) return resume(thread, PTRACE_LISTEN);
         if (event == PTRACE_EVENT_EXEC) {
@@ -235,22 +242,22 @@ class Session {
         if (event == 0) observer_.before_signal(signal);
         if (event == 0 && (is_fault(signal) || is_abort(signal)))
             signalled_programs_[thread] = program_of(thread);
-        resume(thread, PTRACE_CONT, event == 0 ? signal : 0);
+        go_on(thread, event == 0 ? signal : 0);
     }
 
     void enter(pid_t thread) {
         const auto info = call_of(thread);
         if (!info) return;
         auto call = decode(thread, info->seccomp.ret_data, info->seccomp.args, job_.watched);
-        if (!call) return resume(thread);
+        if (!call) return go_on(thread);
         read_output();
         if ((call->verb == Verb::write || call->verb == Verb::send) &&
             os::is_same_file(call->status, output_status_)) {
-            if (!observer_.before_output(*call)) return resume(thread);
+            if (!observer_.before_output(*call)) return go_on(thread);
             return follow({.call = std::move(*call), .is_output = true}, true);
         }
         const Observer::Next next = observer_.begin(*call);
-        if (next == Observer::Next::ignore) return resume(thread);
+        if (next == Observer::Next::ignore) return go_on(thread);
         if (next == Observer::Next::postpone) {
             postponed_[thread] = TraceClock::now() + std::min(kPostponement, job_.time_max / 4);
             return;
@@ -266,7 +273,7 @@ class Session {
         if (fault != Fault::none && !followed.at_return) {
             fail_call(thread, error_of(fault));
             observer_.end(followed.call, -error_of(fault));
-            return resume(thread);
+            return go_on(thread);
         }
         if (followed.call.verb == Verb::submit)
             followed.first_completion = next_completion(followed.call);

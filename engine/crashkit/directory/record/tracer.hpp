@@ -52,6 +52,10 @@ class Observer {
     // If it returns true, the call runs alone, and all its output precedes after_output().
     virtual bool before_output(const FileCall&) { return false; }
     virtual void after_output() {}
+    // While it returns true, before_any_call() precedes each system call of that thread, also those
+    // that the filter lets pass.
+    virtual bool watches_all_calls(pid_t) const { return false; }
+    virtual void before_any_call(pid_t, uint64_t) {}
     virtual void before_signal(int) {}
     virtual void process_started(pid_t) {}
     virtual void thread_ended(pid_t) {}
