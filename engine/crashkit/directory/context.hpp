@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "cinnabar/crash_directory.hpp"
+#include "crashkit/directory/model/recording.hpp"
 #include "crashkit/directory/record/tracer.hpp"
 #include "crashkit/directory/search/accepted.hpp"
 
@@ -47,6 +48,9 @@ struct Context {
         for (const Remark& known : remarks)
             if (known.rule == rule) return;
         remarks.push_back({rule, example, 1});
+    }
+    void remark_on_limits_of(const Recording& recording) {
+        for (const auto& [limit, example] : recording.limits) remark(text_of(limit), example);
     }
 };
 

@@ -98,6 +98,10 @@ Report test_recording(Context& context, const WorkloadRun& run, Subject& subject
         context.remark("no call was made to fail, because the run without failures is not clean");
     else if (options.failing_calls.restarts)
         context.remark("the workload was not restarted, because its first run is not clean");
+    if (std::ranges::any_of(context.violations, [](const Violation& one) {
+            return !one.bounded_cause.empty() && one.source.empty();
+        }))
+        context.remark(text_of(Limit::source_lines));
     report.operations = recording.operations.size();
     // After a violation, the searches may have ended before an accepted one.
     if (goes_on()) report.unmatched = context.accepted_causes.unmatched_by(context.accepted);
@@ -116,6 +120,7 @@ Report test_workload(Context& context, Subject& subject) {
         context.remark(
             "io_uring_setup was made to fail with ENOSYS, so the program's use of io_uring is not "
             "tested");
+    context.remark_on_limits_of(recording);
     Report report;
     report.stopped = run.ending.kind == Ending::Kind::stopped;
     if (!report.stopped && !recording.changes.empty())
@@ -128,6 +133,9 @@ Report test_workload(Context& context, Subject& subject) {
                         " changed nothing in " + in_quotes(recording.root) +
                         (recording.asks_for_io_uring
                              ? "; it asked for io_uring, which fails here with ENOSYS"
+                             : "") +
+                        (recording.limits.contains(Limit::other_root)
+                             ? "; a chroot or another mount namespace is not supported"
                              : ""));
     return report;
 }

@@ -22,8 +22,8 @@ if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
                  "STATIC_WRITER=$<TARGET_FILE:static_writer>"
                  "WITHOUT_CALL=$<TARGET_FILE:without_call>"
                  "LOST_FSYNC=$<TARGET_FILE:lost_fsync>" PYTHONPATH=${cinnabar_SOURCE_DIR}/tests)
-    foreach(part advice attributes command continuous failing_calls kernel_rules own_backups
-                 own_pools power_failures real_programs replies restarts search servers)
+    foreach(part advice attributes command continuous failing_calls kernel_rules limits
+                 own_backups own_pools power_failures real_programs replies restarts search servers)
         add_test(NAME directory.${part}
                  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${part}_test.py)
         set_tests_properties(directory.${part} PROPERTIES LABELS crash TIMEOUT 3600

@@ -203,6 +203,19 @@ TEST_F(Asynchronous, AnotherThreadMayWaitForTheEventfd) {
     EXPECT_EQ(states_after(O_DIRECT | O_DSYNC, workload), States{"X."});
 }
 
+TEST_F(Asynchronous, TheReportNamesItsLimits) {
+    given("f", std::string(kDirectBytes, '\0'));
+    options.failing_calls.writes = true;
+    const auto workload = [](History&) {
+        Submitter aio(O_DIRECT);
+        aio.submit({reporting_to(must(::eventfd(0, 0)), aio.write('X', 0))});
+    };
+    const std::string text =
+        run(workload, [](std::string_view, const History&) { return ""; }).value().text();
+    EXPECT_NE(text.find("limit: a request of Linux AIO with an eventfd"), text.npos) << text;
+    EXPECT_NE(text.find("Linux AIO were not made to fail"), text.npos) << text;
+}
+
 TEST_F(Asynchronous, TheEndOfAProcessCompletesItsRequests) {
     given("f", std::string(kDirectBytes, '\0'));
     const auto workload = [] {

@@ -33,8 +33,9 @@ class RealPrograms(DirectoryRun):
               f"{report['crash_points']} crash points, {report['images_distinct']} images, "
               f"{len(report['violations'])} violations", file=sys.stderr)
         if code == OK:
-            self.assertEqual([remark for remark in report["remarks"]
-                              if not (self.may_print_last and "buffered" in remark["rule"])], [])
+            rules = [remark["rule"] for remark in report["remarks"]]
+            self.assertEqual([rule for rule in rules if not rule.startswith("limit: ")
+                              and not (self.may_print_last and "buffered" in rule)], [])
             self.assertGreater(report["images_distinct"], report["crash_points"])
         return text
 

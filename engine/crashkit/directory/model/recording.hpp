@@ -11,6 +11,7 @@
 
 #include "cinnabar/crash_directory.hpp"
 #include "crashkit/directory/model/attributes.hpp"
+#include "crashkit/directory/model/limits.hpp"
 #include "crashkit/directory/model/sector_store.hpp"
 
 namespace cinnabar::crash::directory {
@@ -127,6 +128,7 @@ struct Recording {
 
     const Naming& naming(const Change& change) const { return namings[change.position]; }
     bool is_initial(NodeId node) const { return node < initial_nodes; }
+    void meet(Limit limit, const std::string& example = "") { limits.try_emplace(limit, example); }
 
     std::string root;  // absolute, without links
     SectorStore store;
@@ -147,6 +149,7 @@ struct Recording {
     bool asks_for_io_uring = false;
     std::string workload_end;     // as in a report
     std::string unnoticed_fault;  // A process has died of it, but the workload has ended well.
+    std::map<Limit, std::string> limits;  // The workload has met these, each first at that place.
 };
 
 // Moves each print call to just before the call whose index `dates` gives for it, and its text

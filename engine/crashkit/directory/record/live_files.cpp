@@ -144,6 +144,7 @@ void LiveFiles::record_sectors(NodeId node, int file, uint64_t size, SectorRange
 void LiveFiles::record_growth(NodeId node, uint64_t from, uint64_t to) {
     uint64_t step = recording_.store.sector_bytes();
     while ((to - from) / step >= kSizesPerAppend) step *= 2;
+    if (step > recording_.store.sector_bytes()) recording_.meet(Limit::sizes_of_append);
     for (uint64_t size = (from / step + 1) * step; size < to; size += step)
         add_({.kind = Change::Kind::growth, .appends = true, .node = node, .position = size});
     add_({.kind = Change::Kind::growth, .node = node, .position = to});

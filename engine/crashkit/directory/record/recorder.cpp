@@ -135,6 +135,8 @@ Observer::Next CallRecorder::begin(const FileCall& call) {
         return Next::postpone;
     find_completions(call);
     faults_.errors().observe(call);
+    if (call.verb == Verb::exit || call.verb == Verb::release_all)
+        limits_.observe_process(call.thread);
     if ((call.verb == Verb::evict || call.verb == Verb::receive) && call.is_on_regular_file())
         evict_for(call);
     if (call.verb == Verb::release_all ||
@@ -154,6 +156,7 @@ Observer::Next CallRecorder::begin_call(const FileCall& call, InFlight& flight) 
                           "with its target, or test a directory that contains both");
     const NodeId node = find(call.path, call.status);
     flight.node = node;
+    limits_.observe(call, node);
     switch (call.verb) {
         case Verb::set_up_ring:
         case Verb::unmodelled: return Next::follow;
@@ -258,6 +261,7 @@ void CallRecorder::end(const FileCall& call, std::optional<int64_t> result) {
             made.modified = modification_time(*parent);
     if (!result) return;
     replies_.note_recorded(call.thread);
+    limits_.note_recorded(call.thread);
     const auto [site, is_new] = site_numbers_.try_emplace(
         call_sites_.of(call.thread), static_cast<uint32_t>(recording_.sites.size()));
     if (is_new) recording_.sites.push_back(site->first);
@@ -278,6 +282,7 @@ void CallRecorder::thread_ended(pid_t thread) {
     exit.thread = thread;
     find_completions(exit);
     replies_.thread_ended(thread);
+    limits_.thread_ended(thread);
     faults_.errors().thread_ended(thread);
     call_sites_.forget();
 }
@@ -687,11 +692,14 @@ void CallRecorder::note_restart() {
         call.printed = std::min<uint64_t>(call.printed, recording_.output.size());
     find_stores();
     faults_.free_space();
+    limits_.note_restart();
     add_call(Action::failure, 0, "", "", kRestart);
 }
 
 void CallRecorder::finish() {
     find_stores();
+    limits_.finish();
+    for (const Limit limit : replies_.limits()) recording_.meet(limit);
     move_prints(recording_, print_dates_);
     if (const auto difference =
             first_difference(recording_, final_state_of(recording_), recording_.root))

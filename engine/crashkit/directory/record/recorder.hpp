@@ -14,6 +14,7 @@
 #include "crashkit/directory/model/directory_state.hpp"
 #include "crashkit/directory/record/call_sites.hpp"
 #include "crashkit/directory/record/faults.hpp"
+#include "crashkit/directory/record/limit_watch.hpp"
 #include "crashkit/directory/record/live_files.hpp"
 #include "crashkit/directory/record/replies.hpp"
 #include "crashkit/directory/record/snapshot.hpp"
@@ -117,6 +118,7 @@ class CallRecorder final : public Observer {
     CallSites call_sites_;
     std::map<std::string, uint32_t> site_numbers_{{"", 0}};
     Replies replies_{recording_};
+    LimitWatch limits_{recording_, options_.failing_calls};
     std::optional<uint64_t> output_date_;  // of the output that is being written
     std::vector<uint64_t> print_dates_;    // for each print call
 };

@@ -221,6 +221,18 @@ void Replies::receive(Process& process, const FileCall& call, int64_t result) {
     for (; last > 0 && messages.sent[last].bytes.value_or(UINT64_MAX) <= unread; --last)
         unread -= *messages.sent[last].bytes;
     advance(process, messages.sent[last].clock);
+    if (result > 0) note_limits(process, call.thread, *channel, messages.sent[last].thread);
+}
+
+// A thread that receives after its own message has asked the kernel or a process that is not
+// traced.
+void Replies::note_limits(const Process& process, pid_t thread, const Channel& channel,
+                          pid_t sender) {
+    if (!channel.is_socket() || sender == thread) return;
+    if (channel.kind == Channel::Kind::other_sockets) limits_.insert(Limit::sockets_as_one);
+    if (const auto known = threads_.find(sender);
+        process.is_writer && known != threads_.end() && known->second == process.number)
+        limits_.insert(Limit::reply_between_threads);
 }
 
 std::optional<std::string> Replies::rendezvous_of(const struct stat& status) const {
@@ -345,6 +357,7 @@ Replies::Date Replies::date_output(const FileCall& call) {
     Process& process = caller_of(call);
     Clock& clock = process.clock;
     const bool is_followed = clock.follows_reply && !call.forwards() && !shares_memory(process);
+    if (clock.follows_reply && !is_followed) limits_.insert(Limit::reply_in_shared_memory);
     clock.calls = is_followed ? std::max(clock.calls, floor_) : now();
     const auto sync =
         std::ranges::lower_bound(recording_.syncs, time_of(clock.replied), {}, &Sync::time);

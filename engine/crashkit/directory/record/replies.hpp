@@ -48,6 +48,8 @@ class Replies {
     };
     // The call is about to print. Whatever its process causes afterwards is dated no earlier.
     Date date_output(const FileCall& call);
+    // The ways in which it has lost track of a reply.
+    const std::set<Limit>& limits() const { return limits_; }
 
   private:
     static constexpr uint64_t kPresent = UINT64_MAX;  // at the time when it is received
@@ -97,6 +99,7 @@ class Replies {
     void send(Process& process, const FileCall& call);
     void end_send(Process& process, const FileCall& call, int64_t result);
     void receive(Process& process, const FileCall& call, int64_t result);
+    void note_limits(const Process& process, pid_t thread, const Channel& channel, pid_t sender);
     std::optional<std::string> rendezvous_of(const struct stat& status) const;
     void publish(Process& process, const std::string& rendezvous);
     void learn(Process& process, const std::string& rendezvous);
@@ -122,6 +125,7 @@ class Replies {
     uint64_t floor_ = 0;      // Any process may know of so many calls.
     uint64_t last_kill_ = 0;  // The end of any stream may tell of so many.
     bool has_postponed_ = false;
+    std::set<Limit> limits_;
 };
 
 }  // namespace cinnabar::crash::directory

@@ -107,7 +107,12 @@ class WorkloadTracer {
     WorkloadRun finish() {
         context_.progress = [] { return "checking the recording"; };
         if (run_.ending.kind == Ending::Kind::stopped) return std::move(run_);
-        recorder_.finish();
+        try {
+            recorder_.finish();
+        } catch (const NotModelled&) {
+            context_.remark_on_limits_of(run_.recording);  // One of them may be the reason.
+            throw;
+        }
         find_operations(subject_, run_.recording);
         run_.fallible_calls = recorder_.faults().calls();
         if (recorder_.has_assumed_stores())

@@ -136,6 +136,8 @@ void Recoveries::finish_one() {
             "a process that the recovery has not started seems to use its image, so each image is "
             "built anew, and that process is not itself crashed");
     }
+    if (!context_.has_outside_checker && recovered.has_connected && !recovered.has_bound)
+        context_.remark(text_of(Limit::outside_process));
     Run& run = *std::exchange(slot.run, nullptr);
     --running_;
     ++count_;

@@ -20,7 +20,8 @@ void each_field(Recovered& value, auto& each) {
     each(value.ending.kind, value.ending.number, value.said, value.changes.ranges,
          value.changes.paths, value.changes.patterns, value.has_opened_its_image,
          value.found_address_in_use, value.original_opened, value.has_opened_a_file,
-         value.has_connected, value.ending.fatal_signal, value.ending.fatal_program);
+         value.has_connected, value.has_bound, value.ending.fatal_signal,
+         value.ending.fatal_program);
 }
 
 namespace {
@@ -55,6 +56,7 @@ class RecoveryWatch final : public Observer {
                                       in_quotes(image_) + "; choose a larger image directory");
         if (call.verb == Verb::connect && (error == 0 || error == EINPROGRESS))
             recovered.has_connected = true;
+        if (call.is("bind") && error == 0) recovered.has_bound = true;
         if (error == EADDRINUSE) recovered.found_address_in_use = true;
         if (call.is("bind") || call.verb == Verb::allocate || (result && *result <= 0)) return;
         for (const FileCall& part : call.parts)

@@ -71,7 +71,10 @@ class FailingRuns {
         Report& report = reruns_.examined().report;
         if (all.empty())
             context_.remark("the workload makes no call of the kinds that were to fail");
-        if (std::ranges::any_of(all, &Injection::restarts)) reruns_.require_second_run();
+        const bool restarts = std::ranges::any_of(all, &Injection::restarts);
+        if (restarts || reruns_.examined().repaired_count > 0)
+            context_.remark(text_of(Limit::later_failures));
+        if (restarts) reruns_.require_second_run();
         for (size_t at = 0; at < runs && reruns_.goes_on(); ++at) run_with(all[at], runs);
         report.rounds +=
             text_of_stage("failing calls", report.failing_runs, all.size(), unfinished_) +

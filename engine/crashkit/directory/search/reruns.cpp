@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "crashkit/crash/reply_remarks.hpp"
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/search/causes.hpp"
 #include "crashkit/directory/search/endings.hpp"
@@ -101,8 +102,12 @@ Examination Reruns::examination_of(const WorkloadRun& run, size_t call, uint64_t
 }
 
 bool Reruns::search(const Examination& examination) {
+    context_.remark_on_limits_of(examination.recording);
+    if (examination.recording.may_hide_early_reply) context_.remark(kHiddenReplyRemark);
     const Examined one = examine(context_, examination);
     context_.progress = [] { return "running the workload again"; };
+    if (!context_.violations.empty() && examination.recording.has_output_dated_back)
+        context_.remark(kDatedBackRemark);
     Report& report = examined_.report;
     report.recoveries += one.report.recoveries;
     report.stopped = report.stopped || one.report.stopped;
