@@ -1,4 +1,4 @@
-"""The log and the node are killed or meet a failed sync, restart, and then lose power.
+"""The log and the node are killed, meet a failed sync or lose power, restart, and lose power.
 
 The workloads are those of tests/dax/faults, in today's build and in that of release 0.3.0."""
 import os
@@ -36,6 +36,14 @@ class Today(OwnRestarts):
 
     def test_a_node(self):
         self.assertNotIn("died", self.restart(OK, os.environ["DAX_FAULTS"], "state", "write state"))
+
+    def test_the_log_goes_on_after_a_torn_record(self):
+        program, runs = os.environ["DAX_FAULTS"], "40" if FULL else "2"
+        self.shell(f"cd db; {program} create recycling")
+        text = self.crash(OK, f"cd db; exec {program} append 2", CHECK % f"{program} append",
+                          "--restart", "--complete", "--images", "12" if FULL else "5",
+                          "--fail-runs", runs, "--recovery-crashes", "0")
+        self.assertIn(f"restarts after a power failure: {runs} of", text)
 
 
 @unittest.skipUnless(os.path.exists(os.environ["DAX_RELEASED_FAULTS"]), "it was not built")

@@ -120,15 +120,13 @@ TEST_F(RaftOnFiles, TheFirstOpenSurvivesCrashesAndFailingSyncs) {
 }
 
 // A member acts on what it finds at its start, so that counts as acknowledged.
-TEST_F(RaftOnFiles, ARestartAfterAKillOrAFailedSyncLosesNothing) {
+crash::Report search_with_restarts(const CreateOptions& create,
+                                   const crash::DirectoryOptions& options) {
     // The tester asks the kernel which pages are dirty again, and tmpfs cannot tell.
     std::string disk = "/var/tmp/cinnabar-test.XXXXXX";
-    ASSERT_NE(::mkdtemp(disk.data()), nullptr);
+    require(::mkdtemp(disk.data()) != nullptr, "cannot create a directory");
     const fs::path pool = disk + "/pool";
-    must(RaftLog::open(pool, {.create = create_}));
-    options_.search_time_max = std::chrono::milliseconds(1);  // Only the certain images are tried.
-    options_.failing_calls = {
-        .syncs = true, .runs_max = is_full_suite() ? 200U : 12U, .kills = true, .restarts = true};
+    must(RaftLog::open(pool, {.create = create}));
     const auto workload = [&](crash::History& history) {
         RaftLog store = must(RaftLog::open(pool));
         require_disk_path();
@@ -151,11 +149,28 @@ TEST_F(RaftOnFiles, ARestartAfterAKillOrAFailedSyncLosesNothing) {
                 return "entry " + index + " is lost";
         return "";
     };
-    const crash::Report report = must(crash::run_directory(
-        disk, {.workload = workload, .recover_file = count_entries, .check = check}, options_));
+    crash::Report report = must(crash::run_directory(
+        disk, {.workload = workload, .recover_file = count_entries, .check = check}, options));
     fs::remove_all(disk);
     EXPECT_TRUE(report.clean() && report.text().find("died") == std::string::npos) << report.text();
-    EXPECT_GE(report.failing_runs, 12U);
+    return report;
+}
+
+TEST_F(RaftOnFiles, ARestartAfterAKillOrAFailedSyncLosesNothing) {
+    options_.search_time_max = std::chrono::milliseconds(1);  // Only the certain images are tried.
+    options_.failing_calls = {
+        .syncs = true, .runs_max = is_full_suite() ? 200U : 12U, .kills = true, .restarts = true};
+    EXPECT_GE(search_with_restarts(create_, options_).failing_runs, 12U);
+}
+
+// An entry takes several sectors, so the first restarts find a torn one at the end of the log.
+TEST_F(RaftOnFiles, ARestartAfterAPowerFailureLosesNothing) {
+    options_.completes_rounds = true;
+    options_.search.images_per_crash_point_max = is_full_suite() ? 12U : 5U;
+    options_.failing_calls = {.runs_max = is_full_suite() ? 40U : 2U, .restarts = true};
+    const std::string rounds = search_with_restarts(create_, options_).rounds;
+    const std::string restarts = std::to_string(options_.failing_calls.runs_max);
+    EXPECT_NE(rounds.find("after a power failure: " + restarts + " of"), rounds.npos) << rounds;
 }
 
 // Group 0 is idle. Group 1 compacts its entries until the first release, and then keeps them until
