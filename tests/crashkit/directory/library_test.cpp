@@ -1,4 +1,5 @@
 // run_directory and restore_directory: reports, failing recoveries, and errors.
+#include <sys/resource.h>
 #include <sys/stat.h>
 
 #include <csignal>
@@ -169,6 +170,27 @@ TEST_F(DirectoryLibrary, ARestartMayNotThrow) {
     EXPECT_EQ(report.violations[0].kind, ViolationKind::workload_threw);
     EXPECT_EQ(report.violations[0].cause,
               "the workload threw: the tail is torn | in the restart | after a power failure");
+}
+
+// The child of each workload raises a fault, and then exits with 1 unless its handler has ended it.
+TEST_F(DirectoryLibrary, AFaultCountsUnlessItsHandlerReturns) {
+    const auto violations_with = [this](void (*handler)(int)) {
+        const auto workload = [handler](History&) {
+            put(open_file("log", O_APPEND), "record\n");
+            if (must(::fork()) != 0) return;
+            const rlimit no_core = {};
+            ::setrlimit(RLIMIT_CORE, &no_core);
+            std::signal(SIGBUS, handler);
+            std::raise(SIGBUS);
+            ::_exit(1);
+        };
+        return run(workload, [](std::string_view, const History&) { return ""; })
+            .value()
+            .violations.size();
+    };
+    EXPECT_EQ(violations_with([](int) { ::_exit(1); }), 1U);
+    EXPECT_EQ(violations_with([](int) { std::abort(); }), 1U);
+    EXPECT_EQ(violations_with([](int) {}), 0U);
 }
 
 TEST_F(DirectoryLibrary, AFaultOfTheWorkloadOrOracleIsReported) {

@@ -47,18 +47,6 @@ std::optional<__ptrace_syscall_info> call_of(pid_t thread) {
     throw_system_error("cannot read a system call of the workload, which needs Linux 5.3");
 }
 
-bool is_fault(int signal) {
-    return signal == SIGSEGV || signal == SIGBUS || signal == SIGFPE;
-}
-
-bool is_abort(int signal) {
-    return signal == SIGABRT || signal == SIGILL || signal == SIGTRAP || signal == SIGSYS;
-}
-
-std::string program_of(pid_t thread) {
-    return last_name_of(link_target(process_path(thread) + "/exe").value_or(""));
-}
-
 // One run of a job.
 class Session {
   public:
@@ -182,23 +170,11 @@ class Session {
             if (thread == first_)
                 ending_ = WIFEXITED(status) ? Ending{Ending::Kind::exited, WEXITSTATUS(status)}
                                             : Ending{Ending::Kind::signalled, WTERMSIG(status)};
-            note_death(thread, WIFSIGNALED(status) ? WTERMSIG(status) : 0);
+            deaths_.thread_ended(thread, status);
             threads_.erase(thread);
             abandon(thread);
             observer_.thread_ended(thread);
         }
-    }
-
-    // All threads of a process end with its signal, but only one of them has received it.
-    void note_death(pid_t thread, int signal) {
-        const auto program = signalled_programs_.extract(thread);
-        if (!is_fault(signal) && !is_abort(signal)) return;
-        if (fatal_signal_ == 0 || (is_fault(signal) && !is_fault(fatal_signal_))) {
-            fatal_signal_ = signal;
-            fatal_program_.clear();
-        }
-        if (program && signal == fatal_signal_ && fatal_program_.empty())
-            fatal_program_ = program.mapped();
     }
 
     void enter_waiting() {
@@ -239,9 +215,10 @@ class Session {
         if (unsigned long child = 0; (event == PTRACE_EVENT_FORK || event == PTRACE_EVENT_VFORK) &&
                                      ::ptrace(PTRACE_GETEVENTMSG, thread, nullptr, &child) == 0)
             observer_.process_started(static_cast<pid_t>(child));
-        if (event == 0) observer_.before_signal(signal);
-        if (event == 0 && (is_fault(signal) || is_abort(signal)))
-            signalled_programs_[thread] = program_of(thread);
+        if (event == 0) {
+            observer_.before_signal(signal);
+            deaths_.before_signal(thread, signal);
+        }
         go_on(thread, event == 0 ? signal : 0);
     }
 
@@ -250,6 +227,7 @@ class Session {
         if (!info) return;
         auto call = decode(thread, info->seccomp.ret_data, info->seccomp.args, job_.watched);
         if (!call) return go_on(thread);
+        if (call->verb == Verb::exit) deaths_.before_exit(thread);
         read_output();
         if ((call->verb == Verb::write || call->verb == Verb::send) &&
             os::is_same_file(call->status, output_status_)) {
@@ -320,8 +298,7 @@ class Session {
         while (!followed_.empty()) leave(followed_.begin()->first, std::nullopt);
         while (read_output()) {
         }
-        ending.fatal_signal = fatal_signal_;
-        ending.fatal_program = fatal_program_;
+        ending.death = deaths_.worst();
         return ending;
     }
 
@@ -355,9 +332,7 @@ class Session {
     std::string buffer_ = std::string(size_t{64} << 10, '\0');
     pid_t first_ = 0;
     std::optional<Ending> ending_;  // of the first process
-    int fatal_signal_ = 0;
-    std::string fatal_program_;
-    std::map<pid_t, std::string> signalled_programs_;  // A program's name is gone when it has died.
+    Deaths deaths_;
     bool is_killed_ = false;
     std::set<pid_t> threads_;
     std::map<pid_t, Followed> followed_;
@@ -367,15 +342,6 @@ class Session {
 };
 
 }  // namespace
-
-bool Ending::has_fault() const {
-    return is_fault(fatal_signal);
-}
-
-std::string Ending::text_of_death() const {
-    return ::strsignal(fatal_signal) +
-           (fatal_program.empty() ? "" : " in " + printable(fatal_program));
-}
 
 int error_of(Fault fault) {
     if (fault == Fault::unsupported) return ENOSYS;

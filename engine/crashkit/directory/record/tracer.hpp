@@ -12,6 +12,7 @@
 #include <string>
 #include <string_view>
 
+#include "crashkit/directory/record/deaths.hpp"
 #include "crashkit/directory/record/file_call.hpp"
 
 namespace cinnabar::crash::directory {
@@ -83,13 +84,7 @@ struct Ending {
     int number = 0;  // the exit code or the signal of the first process
     // The names of the programs that a job which waits for its descendants has timed out on.
     std::string running = {};
-    // Some process has died of this signal of its own making. A fault takes the place of an abort.
-    int fatal_signal = 0;
-    std::string fatal_program = {};
-
-    // Unlike an abort or a trap, a fault such as SIGSEGV is never a way to stop on purpose.
-    bool has_fault() const;
-    std::string text_of_death() const;  // "Segmentation fault in server"
+    Death death = {};  // of any of its processes
 
     // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 takes the implicit 0 for a pointer.
     friend auto operator<=>(const Ending&, const Ending&) = default;

@@ -89,8 +89,8 @@ class WorkloadTracer {
         run_.has_injected = recorder_.faults().has_injected();
         Recording& recording = run_.recording;
         recording.workload_end = text_of_ending(run_.ending, time_max_);
-        if (recording.workload_end.empty() && run_.ending.has_fault())
-            recording.unnoticed_fault = run_.ending.text_of_death();
+        if (recording.workload_end.empty() && run_.ending.death.is_fault())
+            recording.unnoticed_fault = run_.ending.death.text();
     }
 
     // `printed` is the output of an earlier run that is not in this recording.

@@ -191,9 +191,9 @@ Verdict Recoveries::verdict_on(const Outcome& outcome, std::string_view printed)
                 "the output of the recovery exceeds " + size_text(Desk::kTextMax)};
     Verdict verdict = subject_.judge(outcome.first, outcome.second, printed);
     // A script may overlook the death of a program, as in a pipeline.
-    if (outcome.first.has_fault() && (verdict.what.empty() || verdict.is_refusal))
+    if (outcome.first.death.is_fault() && (verdict.what.empty() || verdict.is_refusal))
         return {ViolationKind::crashed,
-                "a process of the recovery died: " + outcome.first.text_of_death()};
+                "a process of the recovery died: " + outcome.first.death.text()};
     return verdict;
 }
 

@@ -20,8 +20,8 @@ void each_field(Recovered& value, auto& each) {
     each(value.ending.kind, value.ending.number, value.said, value.changes.ranges,
          value.changes.paths, value.changes.patterns, value.has_opened_its_image,
          value.found_address_in_use, value.original_opened, value.has_opened_a_file,
-         value.has_connected, value.has_bound, value.ending.fatal_signal,
-         value.ending.fatal_program);
+         value.has_connected, value.has_bound, value.ending.death.signal,
+         value.ending.death.program);
 }
 
 namespace {

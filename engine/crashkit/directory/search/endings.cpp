@@ -44,7 +44,7 @@ Violation fault_of_workload(const std::string& death, const std::string& last_wo
 std::optional<Violation> failure_of_restart(const WorkloadRun& run, const Subject& subject,
                                             std::chrono::milliseconds time_max) {
     const auto& [call, ending, last_words] = run.restart.value();
-    if (ending.has_fault()) return fault_in("the restart", ending.text_of_death(), last_words);
+    if (ending.death.is_fault()) return fault_in("the restart", ending.death.text(), last_words);
     if (const std::string end = text_of_ending(ending, time_max); !end.empty())
         return violation_in(
             "the restart",

@@ -12,7 +12,7 @@ namespace cinnabar::crash::directory {
 
 // The causes of these violations lack the failure or crash that came before.
 
-// `death` is as Ending::text_of_death() gives it.
+// `death` is as Death::text() gives it.
 Violation fault_of_workload(const std::string& death, const std::string& last_words = "");
 // The run has a restart, which had that much time. Returns nothing if it has succeeded.
 std::optional<Violation> failure_of_restart(const WorkloadRun& run, const Subject& subject,

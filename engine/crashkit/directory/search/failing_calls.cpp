@@ -119,9 +119,9 @@ class FailingRuns {
         unfinished_ += reruns_.search(examination) ? 0 : 1;
         const std::string after = "a " + calls[failure].function;
         const std::string example = "the " + text_of_call(recording, failure);
-        if (run.ending.has_fault())
+        if (run.ending.death.is_fault())
             reruns_.add_ending(examination,
-                               {fault_of_workload(run.ending.text_of_death(), run.last_words)});
+                               {fault_of_workload(run.ending.death.text(), run.last_words)});
         else
             reruns_.remark_on(run.ending, run.last_words, after, example);
         if (!run.restart) return;
@@ -150,7 +150,7 @@ class FailingRuns {
                 token_of(point, index, checksum_of(recording, context_.options.model));
             state = point.state();
         }
-        if (recording.calls[restart].printed == 0 && !run.restart->ending.has_fault()) {
+        if (recording.calls[restart].printed == 0 && !run.restart->ending.death.is_fault()) {
             Recoveries recoveries(context_, recording, reruns_.subject(), 1);
             if (recoveries.has_refused(state, "") && recoveries.may_refuse())
                 return context_.remark(

@@ -65,7 +65,7 @@ void Reruns::require_second_run() {
         const Recording& recording = run.recording;
         const auto failure = failure_of_restart(run);
         // A fault is a violation wherever it happens.
-        if (failure && run.restart->ending.has_fault())
+        if (failure && run.restart->ending.death.is_fault())
             return add_ending({.recording = recording,
                                .subject = subject_,
                                .scope = {.circumstance = "after the end"}},
@@ -126,9 +126,9 @@ void Reruns::add_ending(const Examination& examination, Explanation found) {
 
 void Reruns::remark_on(const Ending& ending, const std::string& last_words,
                        const std::string& after, const std::string& example) {
-    if (ending.fatal_signal == 0 && ending.kind == Ending::Kind::exited) return;
-    const std::string what = ending.fatal_signal != 0
-                                 ? "a process of the workload died: " + ending.text_of_death()
+    if (ending.death.signal == 0 && ending.kind == Ending::Kind::exited) return;
+    const std::string what = ending.death.signal != 0
+                                 ? "a process of the workload died: " + ending.death.text()
                                  : text_of_ending(ending, patience());
     if (what.empty()) return;
     context_.remark(
