@@ -87,6 +87,14 @@ std::optional<ProcessMapping> CandidateFiles::first_mapping(const struct stat& f
     return noted == noted_.mappings.end() ? std::nullopt : std::optional(noted->second);
 }
 
+std::vector<ProcessMapping> CandidateFiles::first_mappings() const {
+    const std::lock_guard locked(mutex_);
+    std::vector<ProcessMapping> all;
+    all.reserve(noted_.mappings.size());
+    for (const auto& [file, mapping] : noted_.mappings) all.push_back(mapping);
+    return all;
+}
+
 // If no mapping was seen, it is the content before the workload, or zeros for a new file.
 Result<std::string> CandidateFiles::take_first_content(const struct stat& file,
                                                        const std::string& name) {

@@ -35,6 +35,7 @@ class CandidateFiles {
     // A writable shared mapping of any file was just made.
     void note_mapping(int file, const void* at);
     std::optional<ProcessMapping> first_mapping(const struct stat& file) const;
+    std::vector<ProcessMapping> first_mappings() const;
     // It can be called once. Errors: io (no memory), invalid_argument (the content is unknown).
     Result<std::string> take_first_content(const struct stat& file, const std::string& name);
 

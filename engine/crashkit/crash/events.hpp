@@ -44,7 +44,7 @@ struct Event {
     Domain domain = Domain::cache_line;        // of `attach`
     uint32_t build = 0;                        // likewise, for replay tokens
     uint32_t thread = 0;
-    bool is_instruction = false;  // of a store: one instruction of the program has made it
+    bool is_instruction = false;  // of a store: a tracer of instructions has found it
 
     bool makes_durable() const {
         return kind == Kind::fence || kind == Kind::sync || (kind == Kind::flush && number == 1);

@@ -5,13 +5,29 @@
 #include <array>
 #include <cinttypes>
 #include <cstdio>
-#include <fstream>
+#include <sstream>
+
+#include "os/file.hpp"
 
 namespace cinnabar::crash {
 
+namespace {
+
+// A file stream would call the program's malloc, which may have been interrupted. The maps of
+// "self" end with the main thread.
+std::string text_of_maps() {
+    const os::File file = os::File::open_quietly("/proc/thread-self/maps");
+    std::string text, part(16384, '\0');
+    for (ssize_t length = 0; (length = ::read(file.descriptor(), part.data(), part.size())) > 0;)
+        text.append(part, 0, static_cast<size_t>(length));
+    return text;
+}
+
+}  // namespace
+
 std::vector<ProcessMapping> mappings_in(uintptr_t begin, uintptr_t end) {
     std::vector<ProcessMapping> all;
-    std::ifstream maps("/proc/thread-self/maps");  // Those of "self" end with the main thread.
+    std::istringstream maps(text_of_maps());
     for (std::string line; std::getline(maps, line);) {
         ProcessMapping mapping;
         std::array<char, 32> access = {}, device = {}, inode = {};

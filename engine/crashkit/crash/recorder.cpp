@@ -61,12 +61,14 @@ bool Recorder::notice(const std::string& place) {
     return true;
 }
 
-bool Recorder::compare_with(std::span<const std::byte> image, const std::string& place) {
+bool Recorder::compare_with(std::span<const std::byte> image, const std::string& place, Kind kind) {
     const bool knew_all = std::exchange(knows_all_stores_, false);  // The file may have shrunk.
     std::vector<Range> changes = is_seeing() ? all_changes(image) : std::vector<Range>();
     knows_all_stores_ = knew_all;
     if (changes.empty()) return false;
-    emit(take_store(std::move(changes), Kind::bag, "before " + place, image, 0));
+    Event event = take_store(std::move(changes), kind, "before " + place, image, 0);
+    event.is_instruction = true;
+    emit(std::move(event));
     return true;
 }
 

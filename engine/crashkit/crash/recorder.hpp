@@ -61,8 +61,10 @@ class Recorder {
     bool knows_all_stores() const { return knows_all_stores_; }
     std::span<const std::byte> memory() const { return memory_; }
     // Like notice(), although the tracer is trusted. It compares with `image`, which may be an
-    // earlier state of memory(). Returns whether anything was stored.
-    bool compare_with(std::span<const std::byte> image, const std::string& place);
+    // earlier state of memory(). Returns whether anything was stored. With Kind::word, the
+    // changes of a line are atomic.
+    bool compare_with(std::span<const std::byte> image, const std::string& place,
+                      Kind kind = Kind::bag);
     // An instruction has left these whole words at the offset.
     void instruction_stored(uint64_t offset, std::span<const std::byte> words, Kind kind,
                             const std::string& place);

@@ -22,6 +22,8 @@
 #define FENCE() __asm__ volatile("sfence" ::: "memory")
 
 void persist_in_library(volatile long* word, bool has_fence);
+extern volatile long* early_pool;
+extern void (*at_unload)(void);
 
 enum { kFileBytes = 4096, kCount = 0, kJob = 8, kOtherLine = 16, kContent = 7 };
 
@@ -38,6 +40,13 @@ static long store_job(void) {
 static void store_and_persist(void) {
     FLUSH(&pool[store_job()]);
     FENCE();
+}
+
+static void count_job(void) {
+    pool[kCount] = 1;
+    FLUSH(&pool[kCount]);
+    FENCE();
+    puts("done");
 }
 
 static volatile long* map_again(void* at, int flags) {
@@ -104,6 +113,23 @@ static void exchange(void) {
     store_job();
     FLUSH(&pool[kJob]);
     if (is_right) (void)__atomic_exchange_n(&in_memory, 1, __ATOMIC_SEQ_CST);
+}
+
+static void spin_lock(void) {
+    pthread_spinlock_t lock = 0;
+    pthread_spin_init(&lock, PTHREAD_PROCESS_PRIVATE);
+    store_job();
+    FLUSH(&pool[kJob]);
+    if (is_right) require(pthread_spin_trylock(&lock) == 0, "pthread_spin_trylock");
+}
+
+static void libatomic(void) {
+    bool (*compare_exchange)(void*, void*, __int128, int, int) =
+        dlsym(dlopen("libatomic.so.1", RTLD_NOW), "__atomic_compare_exchange_16");
+    __int128 value = 0, expected = 0;
+    store_job();
+    FLUSH(&pool[kJob]);
+    if (is_right) compare_exchange(&value, &expected, 1, __ATOMIC_SEQ_CST, __ATOMIC_SEQ_CST);
 }
 
 static volatile int turn;
@@ -176,6 +202,18 @@ static void loaded_library(void) {
     persist(&pool[kJob], is_right);
 }
 
+static void whole_job(void) {
+    store_and_persist();
+    count_job();
+}
+
+static void in_a_destructor(void) {
+    FLUSH(&pool[kOtherLine]);
+    FENCE();
+    at_unload = whole_job;
+    exit(0);
+}
+
 static struct pmem2_map* map_with_libpmem2(enum pmem2_granularity granularity) {
     struct pmem2_config* config = NULL;
     struct pmem2_source* source = NULL;
@@ -220,6 +258,15 @@ static void receive_into_the_file(void) {
     require(write(ends[1], content, sizeof content) > 0, "write");
     require(recvmsg(ends[0], &(struct msghdr){.msg_iov = parts, .msg_iovlen = 2}, 0) > 0,
             "recvmsg");
+    FLUSH(&pool[is_right ? kJob : kOtherLine]);
+    FENCE();
+}
+
+static void written_to_the_file(void) {
+    const long content = kContent;
+    FLUSH(&pool[kOtherLine]);
+    require(pwrite(open(path, O_RDWR), &content, sizeof content, kJob * sizeof(long)) > 0,
+            "pwrite");
     FLUSH(&pool[is_right ? kJob : kOtherLine]);
     FENCE();
 }
@@ -272,7 +319,9 @@ static void mapped_anew(void) {
 }
 
 static void after_many_stores(void) {
-    for (long count = 0; count < 30000; ++count) pool[kOtherLine] = count;
+    for (long count = 0; count < 30000; ++count) pool[kOtherLine] = 0;
+    pool[kOtherLine] = 1;
+    pool[kOtherLine + 1] = 1;
     store_and_persist();
 }
 
@@ -316,10 +365,12 @@ static const struct {
     WAY(loaded_library), WAY(libpmem2_persist), WAY(libpmem2_copy), WAY(read_into_the_file),
     WAY(own_fault_handler), WAY(blocked_signals), WAY(in_a_signal_handler), WAY(mapped_anew),
     WAY(after_many_stores), WAY(generated_code), WAY(flush_in_a_child), WAY(second_file),
-    WAY(receive_into_the_file)};
+    WAY(receive_into_the_file), WAY(written_to_the_file), WAY(spin_lock), WAY(libatomic),
+    WAY(in_a_destructor)};
 // clang-format on
 
 static int check(void) {
+    if (pool[kOtherLine + 1] > pool[kOtherLine]) return puts("a line is torn out of order"), 1;
     if (pool[kCount] != 0 && pool[kJob] != kContent)
         return puts("the job is counted and not there"), 1;
     if (getchar() != EOF && pool[kCount] == 0) return puts("an acknowledged job is lost"), 1;
@@ -328,15 +379,12 @@ static int check(void) {
 
 int main(int argc, char** argv) {
     path = argv[argc - 1];
-    pool = map_file(path, kFileBytes);
+    pool = early_pool != NULL ? early_pool : map_file(path, kFileBytes);
     if (argc == 3) return check();
     is_right = strcmp(argv[2], "right") == 0;
     size_t way = 0;
     while (strcmp(kWays[way].name, argv[1]) != 0) ++way;
     kWays[way].run();
-    pool[kCount] = 1;
-    FLUSH(&pool[kCount]);
-    FENCE();
-    puts("done");
+    count_job();
     return 0;
 }

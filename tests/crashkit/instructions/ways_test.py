@@ -21,8 +21,8 @@ class Ways(InstructionRun):
 
     def job(self, code, way, mode, *options, program=None):
         program = program or self.programs[0]
-        return self.crash(code, f"{program} {way} {mode} FILE", f"exec {self.programs[0]} check",
-                          "--fixes", "0", *options)
+        return self.crash(code, f"{program} {way} {mode} FILE",
+                          f"EARLY_POOL=$1 exec {self.programs[0]} check", "--fixes", "0", *options)
 
     def judge(self, *ways):
         for way in ways:
@@ -40,7 +40,8 @@ class Ways(InstructionRun):
         self.judge("non_temporal_vector", "clflush_is_no_fence")
 
     def test_a_locked_instruction_is_a_fence(self):
-        self.judge("locked_on_the_stack", "locked_in_the_file", "exchange", "mutex")
+        self.judge("locked_on_the_stack", "locked_in_the_file", "exchange", "mutex", "spin_lock",
+                   "libatomic")
 
     def test_a_fence_covers_only_its_own_thread(self):
         self.judge("fence_of_another_thread", "libpmem_in_two_threads")
@@ -56,10 +57,28 @@ class Ways(InstructionRun):
 
     def test_the_program_keeps_its_signals_mappings_and_reads(self):
         self.judge("own_fault_handler", "blocked_signals", "in_a_signal_handler", "mapped_anew",
-                   "read_into_the_file", "receive_into_the_file")
+                   "read_into_the_file", "receive_into_the_file", "written_to_the_file")
 
     def test_many_stores_before_the_first_flush(self):
         self.judge("after_many_stores")
+        self.assertIn("limit: not all stores", self.job(OK, "after_many_stores", "right"))
+
+    def test_the_constructor_and_destructor_of_a_library(self):
+        self.judge("in_a_destructor")
+        early = f"env EARLY_POOL=FILE {self.programs[0]}"
+        self.job(OK, "store_and_persist", "right", program=early)
+        self.job(VIOLATION, "store_and_persist", "faulty", program=early)
+
+    def test_the_tester_does_not_call_the_programs_malloc(self):
+        self.compile(BUILDS[0], HERE / "pool_allocator.c", "allocator")
+        self.assertNotIn("traced", self.crash(OK, "./allocator FILE", "cat", "--images", "2",
+                                              "--workload-seconds", "100"))
+
+    def test_hardware_transactions_are_named_as_a_limit(self):
+        (self.top / "transaction.c").write_text('void unused(void) { asm("xbegin 1f; 1:"); }')
+        self.compile(BUILDS[0], HERE / "resizing_table.c", "table", "transaction.c")
+        self.assertIn("limit: a hardware transaction",
+                      self.crash(OK, "./table insert FILE 1", "./table check"))
 
     def test_a_stripped_program(self):
         subprocess.run(["strip", "-o", "stripped", self.programs[0]], cwd=self.top, check=True)

@@ -41,7 +41,8 @@ Result<void> MappedRecording::play(const crash::Sink& sink,
                                    const std::function<void(uint64_t)>& on_date) const {
     auto print = prints_.begin();
     uint64_t events = 0;
-    return play_recording_file(path_, [&](const Event& event) {
+    const auto readable = [this](const std::string& text) { return names_.readable(text); };
+    return play_recording_file(path_, readable, [&](const Event& event) {
         const uint64_t date = events++;
         if (event.kind > Event::Kind::content && event.kind < Event::Kind::problem) {
             Event printed{Event::Kind::print};

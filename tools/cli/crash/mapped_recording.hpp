@@ -4,6 +4,7 @@
 
 #include "crashkit/crash/events.hpp"
 #include "observation.hpp"
+#include "place_names.hpp"
 #include "preload/notes.hpp"
 
 namespace cinnabar::tool {
@@ -39,6 +40,7 @@ class MappedRecording {
     const std::vector<Observation> observations_;
     std::vector<Observation> prints_;  // If there are any, they replace those of the recording.
     std::string output_;
+    mutable PlaceNames names_;
     bool is_empty_ = true;
     bool has_ended_ = false;
     bool is_output_late_ = false;  // There was a fence, and no output before the last.

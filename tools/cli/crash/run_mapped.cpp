@@ -321,6 +321,10 @@ void add_remarks(const RunRequest& request, const MappedRecording& recording,
     remark_if(request.traces_calls_only || !kCanTraceInstructions,
               "the program's own flush instructions were not traced, and libpmem2 was left to sync "
               "the sectors of a disk");
+    remark_if(request.notes().read(kTransactionsNote).has_value(), kTransactionsRemark);
+    remark_if(request.notes().read(kEarlyStoresNote).has_value(),
+              "limit: not all stores before the program's first flush were traced, so no image has "
+              "a part of the untraced stores to one cache line");
     if (const auto untested = untested_mapped_files(request.notes()))
         report.remarks.push_back(*untested);
     if (!report.clean() || !report.workload_end.empty()) return;

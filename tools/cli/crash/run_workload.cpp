@@ -59,26 +59,31 @@ std::string wrong_end(int status) {
     return "the workload exited with code " + std::to_string(WEXITSTATUS(status));
 }
 
-// It is silent while a recording is short, or does not grow.
+// It is silent while a recording is short. If that does not grow, it names a possible reason.
 class RecordingProgress {
   public:
-    explicit RecordingProgress(const Notes& notes) : path_(notes.path_of(kRecordingNote)) {}
+    explicit RecordingProgress(const Notes& notes) : notes_(notes) {}
 
     void update() {
         using std::chrono::seconds;
         const auto time = std::chrono::floor<seconds>(std::chrono::steady_clock::now() - begin_);
         if (time == std::exchange(time_, time)) return;
-        const uint64_t events = RecordingHeader::of(os::File::open_quietly(path_)).events;
+        const uint64_t events =
+            RecordingHeader::of(os::File::open_quietly(notes_.path_of(kRecordingNote))).events;
+        if (events == events_ && notes_.read(kTransactionsNote) &&
+            !std::exchange(has_warned_, true))
+            say(kTransactionsRemark);
         if (events != std::exchange(events_, events))
             line_.by_now("recording: " + std::to_string(events) + " stores, flushes and fences, " +
                          std::to_string(time.count()) + " s");
     }
 
   private:
-    const std::string path_;
+    const Notes& notes_;
     const std::chrono::steady_clock::time_point begin_ = std::chrono::steady_clock::now();
     std::chrono::seconds time_{0};
     uint64_t events_ = 0;
+    bool has_warned_ = false;
     bench::TerminalProgress line_;
 };
 

@@ -19,6 +19,10 @@ inline constexpr bool kCanTraceInstructions = true;
 inline constexpr bool kCanTraceInstructions = false;
 #endif
 
+inline constexpr const char* kTransactionsRemark =
+    "limit: a hardware transaction that stores to the file aborts while stores are traced, so only "
+    "its fallback is tested, and a program without one never ends";
+
 // What the command line asks for.
 struct RunRequest {
     std::string file;  // Either this or the directory is set.

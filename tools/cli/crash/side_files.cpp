@@ -75,7 +75,8 @@ std::optional<crash::Remark> untested_mapped_files(const Notes& notes) {
         if (const auto status = os::status_of(path);
             status && !os::is_same_file(status, os::status_of(tested)))
             others.insert(path);
-    return remark_on(others, "a second mapped file was not tested, and needs a run of its own");
+    return remark_on(others,
+                     "limit: a second mapped file was not tested, and needs a run of its own");
 }
 
 }  // namespace cinnabar::tool

@@ -1,7 +1,6 @@
 // What `cinnabar crash run --file` and the library that it preloads leave for each other.
 #pragma once
 
-#include <fstream>
 #include <optional>
 #include <string>
 #include "crashkit/explain/image_file.hpp"
@@ -33,6 +32,10 @@ inline constexpr const char* kSecondNote = "second.txt";
 inline constexpr const char* kChildNote = "child.txt";
 // Why flushes or stores of the program may be missing from the recording.
 inline constexpr const char* kUnseenNote = "unseen.txt";
+// These exist if the program has hardware transactions, and if it has made too many stores before
+// its first flush for all of them to be traced.
+inline constexpr const char* kTransactionsNote = "transactions.txt";
+inline constexpr const char* kEarlyStoresNote = "early-stores.txt";
 // The files that any process has mapped for writing, with a zero byte after each path.
 inline constexpr const char* kMappedFilesNote = "mapped-files";
 
@@ -51,7 +54,7 @@ struct Notes {
         return text;
     }
     void write(const char* name, const std::string& text = "") const {
-        std::ofstream(path_of(name), std::ios::binary) << text;
+        (void)explain::write_file(path_of(name), std::as_bytes(std::span(text)), 0666);
     }
 };
 

@@ -52,7 +52,13 @@ crash::StoreTracer* new_tracer([[maybe_unused]] const Notes& notes) {
 // It is never destroyed, because a thread that outlives main() may still use it.
 class Preloaded {
   public:
-    Preloaded() : tracer_(new_tracer(notes_)) { watch(); }
+    // The constructors of the program's libraries have run, and may have mapped the file.
+    Preloaded() : tracer_(new_tracer(notes_)) {
+        watch();
+        for (const crash::ProcessMapping& mapping : foreign_.candidates().first_mappings())
+            tracer_->after_mapping(reinterpret_cast<void*>(mapping.begin),
+                                   mapping.end - mapping.begin, true);
+    }
     // In the child of a process that has not used the file yet.
     explicit Preloaded(Preloaded* parent)
         : file_(parent->file_),
@@ -192,16 +198,18 @@ void begin_in_child() {
         the_preloaded = new Preloaded(the_preloaded);
 }
 
+void end(int /*status*/, void* /*argument*/) {
+    if (the_preloaded->is_of(::getpid())) the_preloaded->finish();
+}
+
 [[gnu::constructor]] void begin() {
     if (setting(kFileVariable).empty()) return;
     // What a C program prints counts as soon as a line ends. Others have to flush their output.
     std::setvbuf(stdout, nullptr, _IOLBF, 0);
     the_preloaded = new Preloaded;
     ::pthread_atfork([] { forked_from = ::getpid(); }, nullptr, begin_in_child);
-}
-
-[[gnu::destructor]] void end() {
-    if (the_preloaded != nullptr && the_preloaded->is_of(::getpid())) the_preloaded->finish();
+    // A destructor, or a function of atexit, would run before those of the program's libraries.
+    ::on_exit(end, nullptr);
 }
 
 }  // namespace

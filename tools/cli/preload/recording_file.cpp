@@ -68,7 +68,9 @@ void RecordingWriter::discard() {
     (void)os::File(file_.get(), path()).resize(0);
 }
 
-Result<void> play_recording_file(const std::string& path, const crash::Sink& sink) {
+Result<void> play_recording_file(const std::string& path,
+                                 const std::function<std::string(const std::string&)>& readable,
+                                 const crash::Sink& sink) {
     std::ifstream file(path, std::ios::binary);
     RecordingHeader left;
     const bool has_header = !file.read(reinterpret_cast<char*>(&left), sizeof left).fail();
@@ -79,7 +81,7 @@ Result<void> play_recording_file(const std::string& path, const crash::Sink& sin
         if (event.text.starts_with(kRepeatedText))
             event.text = texts.at(std::stoul(event.text.substr(1)));
         else
-            texts.push_back(event.text);
+            event.text = texts.emplace_back(readable(event.text));
         sink(event);
     });
     if (has_header && left.events == 0) return {};

@@ -43,7 +43,9 @@ class RecordingWriter {
     std::unordered_map<std::string, size_t> text_numbers_;
 };
 
-// Errors: io.
-Result<void> play_recording_file(const std::string& path, const crash::Sink& sink);
+// `readable` converts each distinct text of the events. Errors: io.
+Result<void> play_recording_file(const std::string& path,
+                                 const std::function<std::string(const std::string&)>& readable,
+                                 const crash::Sink& sink);
 
 }  // namespace cinnabar::tool

@@ -4,7 +4,6 @@
 #include <sys/mman.h>
 
 #include <algorithm>
-#include <array>
 #include <utility>
 
 #include "crashkit/crash/process_mappings.hpp"
@@ -18,14 +17,23 @@ namespace {
 constexpr uint8_t kHalt = 0xF4;
 constexpr const char* kOwnProgram = "/proc/thread-self/exe";
 
+bool has_name_among(std::string_view path, std::initializer_list<std::string_view> beginnings) {
+    const std::string_view name = path.substr(path.rfind('/') + 1);
+    return std::ranges::any_of(beginnings, [&](auto start) { return name.starts_with(start); });
+}
+
 // The tracer runs some of these itself. libpmem is followed by its calls, and libcrypto flushes
 // only to measure time.
 bool is_never_traced(std::string_view path) {
-    constexpr auto kNames = std::to_array<std::string_view>(
-        {"ld-linux", "linux-vdso", "libc.so", "libm.so", "libgcc_s.so", "libstdc++.so", "libZy",
-         "libcinnabar_crash_preload", "libpmem.so", "libpmemobj.so", "libcrypto"});
-    const std::string_view name = path.substr(path.rfind('/') + 1);
-    return std::ranges::any_of(kNames, [&](auto start) { return name.starts_with(start); });
+    return has_name_among(
+        path, {"ld-linux-x86-64.so", "linux-vdso.so", "libc.so", "libm.so", "libgcc_s.so",
+               "libstdc++.so", "libZydis.so", "libZycore.so", "libcinnabar_crash_preload.so",
+               "libpmem.so", "libpmemobj.so", "libcrypto.so"});
+}
+
+// A program may rely on the locked instructions of these as fences.
+bool is_for_synchronisation(std::string_view path) {
+    return has_name_among(path, {"libatomic.so", "libgomp.so", "libomp.so", "libtbb.so"});
 }
 
 bool is_flush(const CodeSite& site) {
@@ -103,7 +111,7 @@ bool Breakpoints::scan(Object& object) {
         for (const auto& mapping : crash::mappings_in(code.begin, code.end)) name = mapping.path;
     if (path != kOwnProgram) path = name;
     const bool may_flush = std::ranges::any_of(object.code, may_have_flush_in);
-    if (!object.is_traced && is_system_object(name)) {
+    if (!object.is_traced && is_system_object(path) && !is_for_synchronisation(path)) {
         const auto found = may_flush ? scan_code(path, ScanFor::flushes) : std::nullopt;
         if (!found || std::ranges::none_of(found->sites, is_flush)) return false;
     }
@@ -114,6 +122,8 @@ bool Breakpoints::scan(Object& object) {
     if (found ? found->may_hide_flushes : may_flush)
         doubt_ = "'" + name + "' may have flush instructions in code that cannot be decoded";
     if (found) object.sites = std::move(found->sites);
+    if (std::ranges::count(object.sites, Effect::transaction, &CodeSite::effect) != 0)
+        has_transactions_ = true;
     return std::ranges::any_of(object.sites, [](const CodeSite& site) {
         return is_flush(site) || site.effect == Effect::non_temporal;
     });

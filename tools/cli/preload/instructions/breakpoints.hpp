@@ -2,8 +2,8 @@
 // a store to a guarded page does, so the tracer needs only that one signal.
 //
 // Flushes always have one. The other instructions get theirs when they begin to matter. A library
-// of the system gets none unless it has a flush. Except in find(), the caller holds the
-// RecordingLock.
+// of the system gets none unless it has a flush, or implements locks. Except in find(), the caller
+// holds the RecordingLock.
 #pragma once
 
 #include <atomic>
@@ -14,7 +14,7 @@
 
 namespace cinnabar::tool {
 
-// Whether the distribution has installed the program or library.
+// Whether the distribution has installed the library.
 bool is_system_object(std::string_view path);
 
 class Breakpoints {
@@ -23,6 +23,7 @@ class Breakpoints {
     // stores.
     bool scan_new_objects();
     bool has_flushes() const { return has_flushes_; }  // Non-temporal stores count too.
+    bool has_transactions() const { return has_transactions_; }
     // Whether the scan has found such an instruction at this address.
     bool is_traced(uintptr_t address, Effect effect) const;
     static bool is_at(const uint8_t* code);
@@ -58,6 +59,7 @@ class Breakpoints {
     std::set<Effect> enabled_{Effect::ordered_flush, Effect::flush};
     std::atomic<const Table*> table_ = new Table;  // Older ones stay, since handlers may use them.
     bool has_flushes_ = false;
+    bool has_transactions_ = false;
     std::string doubt_;
 };
 

@@ -3,6 +3,7 @@
 #include <elf.h>
 
 #include <algorithm>
+#include <array>
 #include <cstring>
 
 #include "os/file.hpp"
@@ -13,21 +14,34 @@ namespace {
 
 using Code = std::span<const uint8_t>;
 
+// It looks at the opcode and the ModRM byte, wherever an instruction might begin.
 bool may_have_fence_or_non_temporal(Code code) {
+    const auto byte = [&](size_t at) { return at < code.size() ? code[at] : uint8_t{0}; };
     const auto is_vector_store = [&](size_t at) {
-        return at < code.size() && (code[at] == 0xE7 || code[at] == 0x2B || code[at] == 0xF7);
+        const bool has_memory = byte(at + 1) < 0xC0;
+        return has_memory ? byte(at) == 0xE7 || byte(at) == 0x2B : byte(at) == 0xF7;
     };
-    for (size_t at = 0; at + 2 < code.size(); ++at) {
-        const uint8_t first = code[at], second = code[at + 1];
-        if (first == 0x0F && (second == 0xAE || second == 0xC3 || is_vector_store(at + 1) ||
-                              (second == 0x38 && code[at + 2] >= 0xF8)))
-            return true;
-        // The prefixes VEX and EVEX have two, three or four bytes.
-        if ((first == 0xC5 && is_vector_store(at + 2)) ||
-            (first == 0xC4 && is_vector_store(at + 3)) ||
-            (first == 0x62 && is_vector_store(at + 4)))
-            return true;
-    }
+    const auto begins_one = [&](size_t at) {
+        const uint8_t second = byte(at + 1), third = byte(at + 2);
+        switch (code[at]) {
+            case 0x0F:
+                return (second == 0xAE && (third & 0x30) == 0x30) ||
+                       (second == 0xC3 && third < 0xC0) || (second == 0x38 && third >= 0xF8) ||
+                       is_vector_store(at + 1);
+            // These begin the prefixes VEX and EVEX, whose opcode map must be the first.
+            case 0xC5: return is_vector_store(at + 2);
+            case 0xC4: return (second & 0x1F) == 1 && is_vector_store(at + 3);
+            case 0x62: return (second & 0x0F) == 1 && is_vector_store(at + 4);
+            default: return second == 0xF8;  // xbegin
+        }
+    };
+    static constexpr auto kIsFirstByte = [] {
+        std::array<bool, 256> all = {};
+        all[0x0F] = all[0xC5] = all[0xC4] = all[0x62] = all[0xC7] = true;
+        return all;
+    }();
+    for (size_t at = 0; at < code.size(); ++at)
+        if (kIsFirstByte[code[at]] && begins_one(at)) return true;
     return false;
 }
 

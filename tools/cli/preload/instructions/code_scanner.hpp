@@ -1,4 +1,4 @@
-// Finds the flushes, fences, non-temporal stores and locked instructions in an ELF file.
+// Finds the instructions in an ELF file that have an Effect, such as flushes and fences.
 //
 // The same bytes also occur within other instructions and in data, which a breakpoint would
 // corrupt. So each function is decoded from its start, which the unwind table gives even in a

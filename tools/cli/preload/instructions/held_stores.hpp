@@ -20,21 +20,23 @@ class HeldStores {
     };
 
     void add(Store store) { stores_.push_back(std::move(store)); }
-    // The recorder will find them by comparing, in an unknown order. It must be called whenever a
-    // store may have been missed.
+    // The recorder will find them by comparing. It must be called whenever a store may have been
+    // missed.
     void clear() { stores_.clear(); }
 
-    // Records whatever preceded the held stores to the file, and then these in their order.
-    void record(crash::Recorder& recorder, const std::string& file, const std::string& place) {
+    // Records whatever preceded the held stores to the file, and then these in their order. Returns
+    // false if anything did. Such a line is old or new as a whole, which any order would allow.
+    bool record(crash::Recorder& recorder, const std::string& file, const std::string& place) {
         std::vector<std::byte> image(recorder.memory().begin(), recorder.memory().end());
         std::erase_if(stores_, [&](const Store& one) {
             return one.file != file || one.offset + one.before.size() > image.size();
         });
         for (size_t index = stores_.size(); index-- > 0;)
             std::ranges::copy(stores_[index].before, &image[stores_[index].offset]);
-        recorder.compare_with(image, place);
+        const bool has_missed = recorder.compare_with(image, place, crash::Recorder::Kind::word);
         for (const Store& one : std::exchange(stores_, {}))
             recorder.instruction_stored(one.offset, one.after, one.kind, *one.place);
+        return !has_missed;
     }
 
   private:

@@ -46,6 +46,7 @@ Effect effect_of(const ZydisDecodedInstruction& one) {
     if (name == ZYDIS_MNEMONIC_CLFLUSH) return Effect::ordered_flush;
     if (name == ZYDIS_MNEMONIC_CLFLUSHOPT || name == ZYDIS_MNEMONIC_CLWB) return Effect::flush;
     if (name == ZYDIS_MNEMONIC_SFENCE || name == ZYDIS_MNEMONIC_MFENCE) return Effect::fence;
+    if (name == ZYDIS_MNEMONIC_XBEGIN) return Effect::transaction;
     const bool has_memory =
         (one.attributes & ZYDIS_ATTRIB_HAS_MODRM) != 0 && one.raw.modrm.mod != 3;
     if ((one.attributes & ZYDIS_ATTRIB_HAS_LOCK) != 0 ||

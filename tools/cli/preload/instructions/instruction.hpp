@@ -33,6 +33,7 @@ enum class Effect : uint8_t {
     fence,
     locked,  // It is a fence, and then an atomic store.
     non_temporal,
+    transaction,  // xbegin
 };
 
 struct InstructionSummary {

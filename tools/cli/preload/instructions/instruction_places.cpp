@@ -6,10 +6,9 @@
 #include <cerrno>
 #include <span>
 #include <sstream>
-#include <utility>
 
 #include "breakpoints.hpp"
-#include "crashkit/crash/source_line.hpp"
+#include "crashkit/crash/process_mappings.hpp"
 
 namespace cinnabar::tool {
 
@@ -48,49 +47,47 @@ void walk_stack(Visit visit) {
 
 }  // namespace
 
-const InstructionPlaces::Frame& InstructionPlaces::frame_at(uintptr_t address) {
+const InstructionPlace::Frame& InstructionPlaces::frame_at(uintptr_t address) {
     const auto [known, is_new] = frames_.try_emplace(address);
-    Frame& frame = known->second;
+    InstructionPlace::Frame& frame = known->second;
     if (!is_new) return frame;
     const ObjectAt object = object_at(address);
-    if (object.path == nullptr) return frame = {"generated code", {}};
+    if (object.path == nullptr) return frame = {"generated code", ""};
     const std::string path = object.path;
-    std::ostringstream text;
-    text << (path.empty() ? program_invocation_short_name : path.substr(path.rfind('/') + 1))
-         << "+0x" << std::hex << address - object.bias;
-    frame.offset = text.str();
-    if (!is_system_object(path) && !frame.offset.starts_with("libcinnabar_crash_preload"))
-        frame.lines = crash::inlined_source_lines(path.empty() ? "/proc/thread-self/exe" : path,
-                                                  address - object.bias);
+    frame.address = address - object.bias;
+    std::ostringstream name;
+    name << (path.empty() ? program_invocation_short_name : path.substr(path.rfind('/') + 1))
+         << "+0x" << std::hex << frame.address;
+    frame.name = name.str();
+    // The loader's path may be relative, and it has none for the program.
+    if (!is_system_object(path) && !frame.name.starts_with("libcinnabar_crash_preload"))
+        for (const auto& mapping : crash::mappings_in(address, address + 1))
+            frame.path = mapping.path;
     return frame;
 }
 
-const std::string& InstructionPlaces::of(const char* what, uintptr_t address, size_t functions) {
-    std::vector<const Frame*> frames{&frame_at(address)};
-    size_t lines = frames[0]->lines.size();
-    if (lines < functions)
-        walk_stack([&, is_in_handler = true](uintptr_t at) mutable {
-            if (std::exchange(is_in_handler, is_in_handler && at != address)) return true;
-            const Frame& caller = frame_at(at - 1);
-            if (caller.lines.empty()) return lines == 0;
-            if (lines == 0) frames.clear();
-            frames.push_back(&caller);
-            lines += caller.lines.size();
-            return lines < functions;
-        });
-    std::string& text = texts_[{what, frames}];
-    if (!text.empty()) return text;
-    text = what + (" by " + frames[0]->offset);
+// The frames of the signal handler come first. A return address is after its call.
+InstructionPlaces::Stack InstructionPlaces::stack_from(uintptr_t address) {
+    Stack stack{address};
     size_t count = 0;
-    for (const Frame* frame : frames)
-        for (const std::string& line : frame->lines) {
-            if (++count == 1)
-                text += line;
-            else if (count <= functions)
-                text +=
-                    ", from " + (line.starts_with(" in ") ? line.substr(4) : frame->offset + line);
-        }
-    return text;
+    walk_stack([&](uintptr_t at) {
+        if (count > 0 && at != 0)
+            stack.at(count++) = at - 1;
+        else if (at == address)
+            count = 1;
+        return count < stack.size();
+    });
+    return stack;
+}
+
+const std::string& InstructionPlaces::of(const char* what, uintptr_t address, size_t functions) {
+    const Stack stack = stack_from(address);
+    std::string& text = texts_[{what, stack}];
+    if (!text.empty()) return text;
+    InstructionPlace place{what, functions, {}};
+    for (const uintptr_t at : stack)
+        if (at != 0) place.frames.push_back(frame_at(at));
+    return text.append(InstructionPlace::kMarker).append(crash::packed(place));
 }
 
 }  // namespace cinnabar::tool

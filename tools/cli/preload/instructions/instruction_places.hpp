@@ -1,30 +1,30 @@
-// Names an instruction of the workload, as in "clwb by tree+0x12a4 in persist at tree.c:12, from
-// insert at tree.c:40". Intrinsics and the system's libraries are skipped in favour of their
-// callers.
+// Finds the callers of an instruction of the workload, and the files that their code is from.
 #pragma once
 
-#include <cstdint>
+#include <array>
 #include <map>
-#include <string>
-#include <vector>
+
+#include "preload/instruction_place.hpp"
 
 namespace cinnabar::tool {
 
 class InstructionPlaces {
   public:
-    // A signal has interrupted the calling thread at that address. The text has up to `functions`
-    // functions, and stays valid.
+    // A signal has interrupted the calling thread at that address. The result is an encoded
+    // InstructionPlace, and stays valid.
     const std::string& of(const char* what, uintptr_t address, size_t functions);
+    // Returns "tree+0x12a4".
+    const std::string& name_of(uintptr_t address) { return frame_at(address).name; }
 
   private:
-    struct Frame {
-        std::string offset;              // "tree+0x12a4"
-        std::vector<std::string> lines;  // As from inlined_source_lines().
-    };
-    const Frame& frame_at(uintptr_t address);
+    // The functions of the C and C++ libraries may take several of them. Unused ones are 0.
+    using Stack = std::array<uintptr_t, 8>;
 
-    std::map<uintptr_t, Frame> frames_;
-    std::map<std::pair<const char*, std::vector<const Frame*>>, std::string> texts_;
+    static Stack stack_from(uintptr_t address);
+    const InstructionPlace::Frame& frame_at(uintptr_t address);
+
+    std::map<uintptr_t, InstructionPlace::Frame> frames_;
+    std::map<std::pair<const char*, Stack>, std::string> texts_;
 };
 
 }  // namespace cinnabar::tool

@@ -50,6 +50,7 @@ void InstructionTracer::guard() {
     if (!breakpoints_.has_flushes() || foreign == nullptr || foreign->has_given_up()) return;
     catch_faults();
     is_guarding_ = true;
+    if (breakpoints_.has_transactions()) notes_.write(kTransactionsNote);
     breakpoints_.disable(Effect::non_temporal);
     if (!mappings_.guard([&](const auto& mapping) { return foreign->concerns(mapping); }))
         doubt("stores were not traced, because the file could not be mapped a second time");
@@ -118,8 +119,26 @@ void InstructionTracer::before_call(const crash::Call& call, const std::string& 
     held_.clear();
     held_budget_ = std::max(held_budget_, kHeldStoresPerCall);
     if (!is_guarding_) guard();
-    // A sync also covers what write() has changed.
-    if (recorder_ != nullptr && call.is_sync()) recorder_->compare_with(recorder_->memory(), place);
+    if (call.is_sync()) look_for_untraced_changes(place);
+}
+
+// Their order among the traced stores is unknown.
+void InstructionTracer::look_for_untraced_changes(const std::string& place) {
+    if (recorder_ != nullptr && recorder_->compare_with(recorder_->memory(), place))
+        doubt("a system call or another process has changed the file, which is not traced");
+}
+
+void InstructionTracer::after_write(int file, const char* function) {
+    if (!mappings_.may_overlap(GuardedMappings::kEverything)) return;
+    const int error = errno;
+    if (Foreign* foreign = Foreign::watched();
+        foreign != nullptr && foreign->candidates().includes_descriptor(file)) {
+        const RecordingLock lock;
+        held_.clear();
+        if (recorder_ != nullptr)
+            recorder_->compare_with(recorder_->memory(), std::string("the end of ") + function);
+    }
+    errno = error;
 }
 
 void InstructionTracer::after_call() {
@@ -136,8 +155,7 @@ void InstructionTracer::before_end() {
         breakpoints_.check_generated_code(GuardedMappings::kEverything);
         doubt(breakpoints_.doubt());
     }
-    if (recorder_ != nullptr && recorder_->compare_with(recorder_->memory(), "the end"))
-        doubt("a system call or another process has changed the file, which is not traced");
+    look_for_untraced_changes("the end");
     mappings_.release(GuardedMappings::kEverything);
     recorder_ = nullptr;
 }
@@ -175,13 +193,13 @@ std::optional<uint64_t> InstructionTracer::record_all_from(AddressRange range,
         doubt(breakpoints_.doubt());
         recorder_->tear_by(sizeof(uint64_t));
         recorder_->trust_tracer();
-        held_.record(*recorder_, file_, place);
+        if (!held_.record(*recorder_, file_, place)) notes_.write(kEarlyStoresNote);
         mappings_.release_all_but(file_);
     }
     return offset_of(range.pointer(), range.size());
 }
 
-// It reads no debug information, because the thread may be inside the program's allocator.
+// It names no place, because the thread may be outside of a signal handler.
 void InstructionTracer::fence(const char* what) {
     if (!crash::Recorder::awaits_fence()) return;
     const RecordingLock lock;
@@ -268,7 +286,7 @@ bool InstructionTracer::on_store(uintptr_t address, mcontext_t& context, bool is
         return true;
     }
     if (recorder_ != nullptr || breakpoints_.is_traced(at, Effect::non_temporal))
-        doubt("the " + places_.of("store", at, kFunctionsOfStore) + " cannot be traced");
+        doubt("the store by " + places_.name_of(at) + " cannot be traced");
     suspend();
     return true;
 }

@@ -32,6 +32,7 @@ class InstructionTracer final : public crash::StoreTracer {
     // `change` unmaps, moves or protects the range.
     void change_mappings(AddressRange range, const std::function<void()>& change);
     void after_load();
+    void after_write(int file, const char* function);  // The descriptor may be of any file.
     void after_making_executable(AddressRange range);
     // It is cheap unless the thread has a flush to complete.
     void fence(const char* what);
@@ -53,6 +54,7 @@ class InstructionTracer final : public crash::StoreTracer {
     void guard();
     void suspend();
     void after_unguarded_stores(const std::string& place);
+    void look_for_untraced_changes(const std::string& place);
     void doubt(const std::string& reason);
 
     const Notes notes_;

@@ -12,7 +12,7 @@ namespace cinnabar::tool {
 // them there again. With `has_vectors` that includes the x87, vector and mask registers.
 void run_on_registers(mcontext_t& context, const void* code, bool has_vectors);
 
-// The workload's stack may be too small for reading debug information. There is one large stack,
+// The workload's stack may be too small for unwinding and decoding. There is one large stack,
 // which belongs to the holder of the RecordingLock. A backtrace leads back from it.
 void run_on_large_stack(const ucontext_t& context, const std::function<void()>& function);
 

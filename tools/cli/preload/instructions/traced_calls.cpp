@@ -1,5 +1,5 @@
 // The functions of the C library that the instruction tracer has to know of: those that change a
-// guarded mapping, make the kernel store to one, load code, or execute a locked instruction.
+// guarded mapping or its file, load code, or execute a locked instruction.
 #include <pthread.h>
 #include <semaphore.h>
 #include <sys/mman.h>
@@ -7,6 +7,7 @@
 #include <sys/single_threaded.h>
 #include <sys/socket.h>
 #include <sys/uio.h>
+#include <unistd.h>
 
 #include <cstdarg>
 #include <cstdio>
@@ -65,6 +66,19 @@ ssize_t reading_parts(const iovec* first, int count, const auto& read) {
                              [](iovec part) { return is_guarded(part.iov_base, part.iov_len); }))
         return read(first, count);
     return read_through_buffer(parts, [&](iovec buffer) { return read(&buffer, 1); });
+}
+
+size_t reading_items(void* to, size_t size, size_t count, FILE* stream, const auto read) {
+    const ssize_t bytes = reading(to, size * count, [&](void* buffer) {
+        return static_cast<ssize_t>(read(buffer, 1, size * count, stream));
+    });
+    return size == 0 ? 0 : static_cast<size_t>(bytes) / size;
+}
+
+ssize_t note_write(const char* function, int file, ssize_t result) {
+    InstructionTracer* tracer = InstructionTracer::for_workload();
+    if (tracer != nullptr && result > 0) tracer->after_write(file, function);
+    return result;
 }
 
 void note_locked_instruction(const char* function) {
@@ -176,51 +190,44 @@ ssize_t getrandom(void* buffer, size_t length, unsigned flags) {
 }
 
 size_t fread(void* ptr, size_t size, size_t n, FILE* stream) {
-    const ssize_t bytes = reading(ptr, size * n, [&](void* to) {
-        return static_cast<ssize_t>(NEXT_FUNCTION(fread)(to, 1, size * n, stream));
-    });
-    return size == 0 ? 0 : static_cast<size_t>(bytes) / size;
+    return reading_items(ptr, size, n, stream, NEXT_FUNCTION(fread));
 }
 
-int pthread_mutex_lock(pthread_mutex_t* mutex) noexcept {
-    note_mutex(__func__);
-    return NEXT_FUNCTION(pthread_mutex_lock)(mutex);
+size_t fread_unlocked(void* ptr, size_t size, size_t n, FILE* stream) {
+    return reading_items(ptr, size, n, stream, NEXT_FUNCTION(fread_unlocked));
 }
 
-int pthread_mutex_trylock(pthread_mutex_t* mutex) noexcept {
-    note_mutex(__func__);
-    return NEXT_FUNCTION(pthread_mutex_trylock)(mutex);
+ssize_t write(int fd, const void* buf, size_t n) {
+    return note_write(__func__, fd, NEXT_FUNCTION(write)(fd, buf, n));
 }
 
-int pthread_mutex_unlock(pthread_mutex_t* mutex) noexcept {
-    note_mutex(__func__);
-    return NEXT_FUNCTION(pthread_mutex_unlock)(mutex);
+ssize_t pwrite(int fd, const void* buf, size_t n, off_t offset) {
+    return note_write(__func__, fd, NEXT_FUNCTION(pwrite)(fd, buf, n, offset));
 }
 
-int pthread_rwlock_rdlock(pthread_rwlock_t* rwlock) noexcept {
-    note_locked_instruction(__func__);
-    return NEXT_FUNCTION(pthread_rwlock_rdlock)(rwlock);
+ssize_t pwrite64(int fd, const void* buf, size_t n, off64_t offset) {
+    return note_write("pwrite", fd, NEXT_FUNCTION(pwrite64)(fd, buf, n, offset));
 }
 
-int pthread_rwlock_wrlock(pthread_rwlock_t* rwlock) noexcept {
-    note_locked_instruction(__func__);
-    return NEXT_FUNCTION(pthread_rwlock_wrlock)(rwlock);
-}
+// Replaces a function that takes one lock or semaphore.
+#define FENCING_FUNCTION(name, Lock, parameter, note)                             \
+    int name(Lock* parameter) noexcept { /* NOLINT(bugprone-macro-parentheses) */ \
+        note(#name);                                                              \
+        return NEXT_FUNCTION(name)(parameter);                                    \
+    }
 
-int pthread_rwlock_unlock(pthread_rwlock_t* rwlock) noexcept {
-    note_locked_instruction(__func__);
-    return NEXT_FUNCTION(pthread_rwlock_unlock)(rwlock);
-}
-
-int pthread_spin_lock(pthread_spinlock_t* lock) noexcept {
-    note_locked_instruction(__func__);
-    return NEXT_FUNCTION(pthread_spin_lock)(lock);
-}
-
-int sem_post(sem_t* sem) noexcept {
-    note_locked_instruction(__func__);
-    return NEXT_FUNCTION(sem_post)(sem);
-}
+FENCING_FUNCTION(pthread_mutex_lock, pthread_mutex_t, mutex, note_mutex)
+FENCING_FUNCTION(pthread_mutex_trylock, pthread_mutex_t, mutex, note_mutex)
+FENCING_FUNCTION(pthread_mutex_unlock, pthread_mutex_t, mutex, note_mutex)
+FENCING_FUNCTION(pthread_rwlock_rdlock, pthread_rwlock_t, rwlock, note_locked_instruction)
+FENCING_FUNCTION(pthread_rwlock_wrlock, pthread_rwlock_t, rwlock, note_locked_instruction)
+FENCING_FUNCTION(pthread_rwlock_tryrdlock, pthread_rwlock_t, rwlock, note_locked_instruction)
+FENCING_FUNCTION(pthread_rwlock_trywrlock, pthread_rwlock_t, rwlock, note_locked_instruction)
+FENCING_FUNCTION(pthread_rwlock_unlock, pthread_rwlock_t, rwlock, note_locked_instruction)
+FENCING_FUNCTION(pthread_spin_lock, pthread_spinlock_t, lock, note_locked_instruction)
+FENCING_FUNCTION(pthread_spin_trylock, pthread_spinlock_t, lock, note_locked_instruction)
+FENCING_FUNCTION(pthread_barrier_wait, pthread_barrier_t, barrier, note_locked_instruction)
+FENCING_FUNCTION(sem_post, sem_t, sem, note_locked_instruction)
 
 }  // extern "C"
 #pragma GCC visibility pop

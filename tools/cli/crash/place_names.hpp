@@ -1,0 +1,24 @@
+// Names an instruction of the workload, as in "clwb by tree+0x12a4 in persist at tree.c:12, from
+// insert at tree.c:40". Intrinsics and the system's libraries are skipped in favour of their
+// callers.
+#pragma once
+
+#include <map>
+
+#include "preload/instruction_place.hpp"
+
+namespace cinnabar::tool {
+
+class PlaceNames {
+  public:
+    // Replaces the encoded InstructionPlace in the text of an event, if it has one.
+    std::string readable(const std::string& text);
+
+  private:
+    std::string name_of(const InstructionPlace& place);
+    const std::vector<std::string>& lines_of(const InstructionPlace::Frame& frame);
+
+    std::map<std::pair<std::string, uint64_t>, std::vector<std::string>> lines_;
+};
+
+}  // namespace cinnabar::tool
