@@ -65,8 +65,12 @@ bool Foreign::is_in_file(const void* address, bool is_touched) {
         mapping_.reset();
         return recorder_.is_owner();
     }
-    // Asked anew each time: what was mapped here may be unmapped, and something else in its place.
-    const auto mapping = shared_mapping_of(address);
+    // Asking the kernel is slow. Without a tracer, the file may have been unmapped unnoticed.
+    const auto changes = tracer_ != nullptr ? tracer_->mapping_changes() : std::nullopt;
+    const auto at = reinterpret_cast<uintptr_t>(address);
+    if (changes && std::exchange(mapping_changes_, *changes) != *changes) mapping_.reset();
+    const bool is_known = changes && mapping_ && mapping_->begin <= at && at < mapping_->end;
+    const auto mapping = is_known ? mapping_ : shared_mapping_of(address);
     return mapping && is_of_file(*mapping, is_touched);
 }
 
@@ -81,7 +85,9 @@ bool Foreign::holds_file(int file) {
     }
     if (given_up_ || is_over_) return false;
     const auto mapping = candidates_.first_mapping(status);
-    return mapping && is_of_file(*mapping, true);
+    const bool is_held = mapping && is_of_file(*mapping, true);
+    if (tracer_ != nullptr) mapping_.reset();
+    return is_held;
 }
 
 bool Foreign::is_of_file(const Mapping& mapping, bool is_touched) {

@@ -139,6 +139,7 @@ class Foreign {
     std::string mapped_path_;             // as the map of the process has it
     std::string device_and_inode_;
     std::optional<Mapping> mapping_;      // where the file was last seen
+    uint64_t mapping_changes_ = 0;        // The tracer's count at that time.
     std::optional<HookedStores> hooked_;  // stores to it there, of hooked code
     std::span<const std::byte> seen_plainly_;
     std::span<std::byte> view_;  // our own mapping of it, whatever the workload unmaps

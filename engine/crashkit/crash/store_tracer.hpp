@@ -19,6 +19,8 @@ class StoreTracer {
     virtual void before_call(const Call& /*call*/, const std::string& /*place*/) {}
     virtual void after_call() {}
     virtual void before_end() {}
+    // The result changes whenever a mapping may have been removed or replaced, if that is known.
+    virtual std::optional<uint64_t> mapping_changes() const { return std::nullopt; }
     // The range's offset in the tested file, if that is known without asking the kernel.
     virtual std::optional<uint64_t> offset_of(const void* /*at*/, size_t /*length*/) {
         return std::nullopt;

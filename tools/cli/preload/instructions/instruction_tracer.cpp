@@ -75,6 +75,7 @@ void InstructionTracer::doubt(const std::string& reason) {
 }
 
 void InstructionTracer::after_mapping(void* at, size_t length, bool is_candidate) {
+    ++mapping_changes_;
     const auto range = AddressRange::of(at, length);
     if (!is_candidate && !guards(range)) return;
     const RecordingLock lock;

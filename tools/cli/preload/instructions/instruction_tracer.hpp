@@ -31,6 +31,7 @@ class InstructionTracer final : public crash::StoreTracer {
     bool guards(AddressRange range) const;
     // `change` unmaps, moves or protects the range.
     void change_mappings(AddressRange range, const std::function<void()>& change);
+    void after_unmapping() { ++mapping_changes_; }
     void after_load();
     void after_write(int file, const char* function);  // The descriptor may be of any file.
     void after_making_executable(AddressRange range);
@@ -41,6 +42,7 @@ class InstructionTracer final : public crash::StoreTracer {
     void before_call(const crash::Call& call, const std::string& place) override;
     void after_call() override;
     void before_end() override;
+    std::optional<uint64_t> mapping_changes() const override { return mapping_changes_; }
     std::optional<uint64_t> offset_of(const void* at, size_t length) override;
     void* alias_of(const void* at, size_t length) override;
 
@@ -59,6 +61,7 @@ class InstructionTracer final : public crash::StoreTracer {
 
     const Notes notes_;
     std::atomic<bool> is_file_mapped_ = false;
+    std::atomic<uint64_t> mapping_changes_ = 0;
     Breakpoints breakpoints_;
     GuardedMappings mappings_;
     bool is_guarding_ = false;

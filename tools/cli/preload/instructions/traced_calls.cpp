@@ -34,6 +34,12 @@ auto changing_mappings(void* at, size_t length, const auto& change) {
     return result;
 }
 
+auto unmapping(void* at, size_t length, const auto& change) {
+    const auto result = changing_mappings(at, length, change);
+    if (InstructionTracer* tracer = InstructionTracer::for_workload()) tracer->after_unmapping();
+    return result;
+}
+
 // The kernel would fail with EFAULT. So it fills a buffer, aligned for O_DIRECT, whose bytes are
 // then stored like any others.
 ssize_t read_through_buffer(std::span<const iovec> parts, const auto& read) {
@@ -104,7 +110,7 @@ void __gmon_start__() {
 
 int munmap(void* addr, size_t len) noexcept {
     const auto next = NEXT_FUNCTION(munmap);
-    return changing_mappings(addr, len, [&] { return next(addr, len); });
+    return unmapping(addr, len, [&] { return next(addr, len); });
 }
 
 int mprotect(void* addr, size_t len, int prot) noexcept {
@@ -122,8 +128,8 @@ void* mremap(void* addr, size_t old_len, size_t new_len, int flags, ...) noexcep
     void* const to = (flags & MREMAP_FIXED) != 0 ? va_arg(list, void*) : nullptr;
     va_end(list);
     const auto next = NEXT_FUNCTION(mremap);
-    return changing_mappings(addr, std::max(old_len, new_len),
-                             [&] { return next(addr, old_len, new_len, flags, to); });
+    return unmapping(addr, std::max(old_len, new_len),
+                     [&] { return next(addr, old_len, new_len, flags, to); });
 }
 
 // Some advice needs a writable mapping.
