@@ -37,6 +37,32 @@ bool has_log_entry(Bytes lane) {
     });
 }
 
+// libpmemobj's state of an open pool follows the descriptor in the mapping. These fields are in it.
+struct LanesAtRunTime {
+    uint32_t count;
+    uint32_t next;
+    const void* locks;
+    const void* lanes;
+    uint64_t pool_id;
+};
+
+// libpmemobj spreads threads over 1,024 lanes, however few the pool has. Only an environment
+// variable of the whole process would change that. Returns false if the count is not found.
+bool limit_lanes(const ObjectPool& opened, uint32_t count) {
+    auto* const base = reinterpret_cast<std::byte*>(opened.handle());
+    const uint64_t pool_id = ::pmemobj_oid(base + kLanesOffset).pool_uuid_lo;
+    for (uint64_t at = kDescriptorOffset + sizeof(PmemobjDescriptor);
+         at + sizeof(LanesAtRunTime) <= kLanesOffset; at += alignof(LanesAtRunTime)) {
+        LanesAtRunTime found = {};
+        std::memcpy(&found, base + at, sizeof found);
+        if (found.pool_id != pool_id || found.count == 0 || found.count > kLanes) continue;
+        found.count = std::min(found.count, count);
+        std::memcpy(base + at, &found.count, sizeof found.count);
+        return true;
+    }
+    return false;
+}
+
 }  // namespace
 
 std::optional<WorkingCopy> WorkingCopy::make(os::File pool, uint64_t catalogue_offset) {
@@ -111,6 +137,10 @@ Result<void> WorkingCopy::load() {
 
 // The rows that a rollback has restored are durable before its undo log is emptied.
 Result<void> WorkingCopy::write_open(const ObjectPool& opened) {
+    if (!limit_lanes(opened, static_cast<uint32_t>(undo_heads_.size())))
+        return fail(Errc::unsupported_version,
+                    "cannot open " + quoted(pool_.path()) +
+                        ": this version of libpmemobj is not supported; use PMDK 1.12 or 1.13");
     std::array<std::byte, kLanesOffset> head = {};
     if (auto count = copy_.read(0, head); !count) return fail(std::move(count.error()));
     for (const ByteRange& own : {ByteRange{0, sizeof(PmemobjHeader)},

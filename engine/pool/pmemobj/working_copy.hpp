@@ -35,7 +35,7 @@ class WorkingCopy {
     const std::filesystem::path& path() const { return copy_.path(); }
     uint64_t bytes() const { return bytes_; }
 
-    // Writes the new run id, and the rollback of an interrupted transaction.
+    // Writes the new run id, and the rollback of an interrupted transaction. It precedes change().
     Result<void> write_open(const ObjectPool& opened);
     // Changes bytes of the catalogue in a transaction. It throws what copy_atomically throws.
     Result<void> change(ObjectPool& opened, uint64_t offset, Bytes value);
