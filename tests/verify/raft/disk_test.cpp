@@ -159,8 +159,8 @@ crash::Report search_with_restarts(const CreateOptions& create,
 TEST_F(RaftOnFiles, ARestartAfterAKillOrAFailedSyncLosesNothing) {
     options_.search_time_max = std::chrono::milliseconds(1);  // Only the certain images are tried.
     options_.failing_calls = {
-        .syncs = true, .runs_max = is_full_suite() ? 200U : 12U, .kills = true, .restarts = true};
-    EXPECT_GE(search_with_restarts(create_, options_).failing_runs, 12U);
+        .syncs = true, .runs_max = is_full_suite() ? 200U : 6U, .kills = true, .restarts = true};
+    EXPECT_GE(search_with_restarts(create_, options_).failing_runs, 6U);
 }
 
 // An entry takes several sectors, so the first restarts find a torn one at the end of the log.

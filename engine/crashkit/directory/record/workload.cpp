@@ -32,6 +32,13 @@ std::string text_of_ending(const Ending& ending, std::chrono::milliseconds time_
     return "the workload was interrupted";
 }
 
+std::chrono::milliseconds time_for_restart(const Context& context,
+                                           std::chrono::milliseconds time_max) {
+    constexpr int kFactor = 6;
+    const std::chrono::milliseconds most = context.options.workload_time_max;
+    return time_max > most / kFactor ? most : kFactor * time_max;
+}
+
 namespace {
 
 std::string last_words_in(int file) {
@@ -133,10 +140,11 @@ class WorkloadTracer {
             return subject_.work(run_.recording.output, output);
         };
         if (context_.input_at >= 0) ::lseek(STDIN_FILENO, context_.input_at, SEEK_SET);
+        const auto time_max = is_restart ? time_for_restart(context_, time_max_) : time_max_;
         Ending ending = context_.tracer.run({.body = work,
                                              .watched = run_.recording.root,
                                              .filter = Filter(Traced::workload),
-                                             .time_max = time_max_,
+                                             .time_max = time_max,
                                              .waits_for_descendants = true,
                                              .goes_on = context_.goes_on},
                                             recorder_);

@@ -30,6 +30,11 @@ struct WorkloadRun {
 // It is empty if the workload has ended well.
 std::string text_of_ending(const Ending& ending, std::chrono::milliseconds time_max);
 
+// A restart that exceeds its time is a violation, which a busy machine must not cause. So it gets
+// more than the run before it, whose limit is `time_max`.
+std::chrono::milliseconds time_for_restart(const Context& context,
+                                           std::chrono::milliseconds time_max);
+
 // The tested directory as it is now, without any calls. Throws Error if it could not be put back.
 Recording record_directory(const Context& context);
 

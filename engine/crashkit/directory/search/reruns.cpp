@@ -116,7 +116,7 @@ bool Reruns::search(const Examination& examination) {
 }
 
 std::optional<Violation> Reruns::failure_of_restart(const WorkloadRun& run) const {
-    return directory::failure_of_restart(run, subject_, patience());
+    return directory::failure_of_restart(run, subject_, time_for_restart(context_, patience()));
 }
 
 void Reruns::add_ending(const Examination& examination, Explanation found) {
