@@ -116,11 +116,15 @@ def test_a_cycle_through_a_full_window_of_calls_ends(client):
         await lock(client, younger, "2 key")
         others = [client.begin() for _ in range(256)]
         waits = [lock(client, one, "2 key") for one in (*others, older)]
-        with pytest.raises(cnb.Aborted, match="cannot be followed"):
+        # The others wait for the unsent call too. If one of them dies of that first, the call is
+        # sent, and the cycle is found.
+        with pytest.raises(cnb.Aborted, match="cannot be followed|youngest in a") as aborted:
             await lock(client, younger, "1 key")
         for one in *others, younger:
             one.abort()
-        assert (await asyncio.gather(*waits, return_exceptions=True))[-1] == b""
+        results = await asyncio.gather(*waits, return_exceptions=True)
+        assert results[-1] == b""
+        assert any("cannot be followed" in str(one) for one in (aborted.value, *results))
         await older.commit_async()
 
     asyncio.run(main())
