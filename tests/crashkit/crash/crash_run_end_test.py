@@ -97,18 +97,12 @@ class End(CrashRun):
         self.assertIn("no violation\n", done.stdout)
 
     def test_a_workload_that_stores_in_another_thread(self):
-        """The one thread that stores may be any, whoever maps the file and ends the program."""
-        for how in ("joined", "mapped_here"):
+        """Any threads may store, whichever of them maps the file and ends the program."""
+        for how in ("joined", "mapped_here", "two_threads", "one_after_other"):
             os.path.exists(self.file) and os.remove(self.file)
             done = self.ledger(OK, how)
             self.assertIn("13 crash points, ", done.stdout, how)
             self.assertIn("no violation\n", done.stdout)
-        for how in ("two_threads", "one_after_other"):
-            os.remove(self.file)
-            done = self.ledger(USAGE, how)
-            self.assertIn("misuse): a second thread stored, flushed or fenced: it is not traced\n",
-                          done.stdout)
-            self.assertEqual(done.stdout.count("violation ("), 1, "nothing is held against it")
 
     def test_a_thread_that_goes_on(self):
         """What it does when main() has returned is no part of the workload."""
@@ -120,9 +114,7 @@ class End(CrashRun):
     def test_two_threads_at_once(self):
         """They are no two programs."""
         for _ in range(5):
-            done = self.ledger(USAGE, "together")
-            self.assertEqual(done.stdout.count("violation ("), 1, done.stdout)
-            self.assertIn("misuse): a second thread stored, flushed or fenced", done.stdout)
+            self.assertIn("no violation\n", self.ledger(OK, "together").stdout)
             os.remove(self.file)
 
     def test_what_a_parent_has_stored(self):
