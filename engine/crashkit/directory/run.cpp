@@ -89,8 +89,12 @@ Report test_recording(Context& context, const WorkloadRun& run, Subject& subject
         context.remark(
             "a sync began before the program had collected the completion of a direct write of "
             "Linux AIO, so it does not cover that write");
-    if (!recording.unnoticed_fault.empty())
-        add_finding(context, examination, {fault_of_workload(recording.unnoticed_fault)});
+    for (const std::string& death : recording.unnoticed_faults)
+        add_finding(context, examination, {fault_of_workload(death)});
+    for (const Death& death : run.ending.deaths)
+        if (recording.workload_end.empty() && !death.is_fault())
+            context.remark("the workload has ended well, but a process of it died: " +
+                           death.text());
     if (goes_on()) crash_recoveries(context, recording, subject, examined);
     if (reruns_workload(options) && goes_on() && recording.workload_end.empty())
         rerun_workload(context, run, subject, examined);

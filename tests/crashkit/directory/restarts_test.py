@@ -1,5 +1,9 @@
 """cinnabar crash run --dir restarts a workload without a reboot."""
+import os
 import resource
+import signal
+import subprocess
+import time
 import unittest
 from xml.etree import ElementTree
 
@@ -15,6 +19,23 @@ WRITER = """
         os.pwrite(log, b"ore\\n", 0)
         os.fsync(log)
     os.write(1, b"ore\\n")
+"""
+
+# sysv_signal leaves the signal unblocked in its handler, as the JVM and the sanitizers do.
+DYING = """
+    import ctypes, os, signal, sys
+    libc = ctypes.CDLL(None)
+    libc.malloc.restype = ctypes.c_void_p
+    if "handler" in sys.argv:
+        libc.sysv_signal(signal.SIGSEGV, libc.abort)
+        ctypes.string_at(8)
+    if "heap" in sys.argv:
+        block = ctypes.c_void_p(libc.malloc(24))
+        libc.free(block), libc.free(block)
+    if "recovers" in sys.argv:
+        signal.signal(signal.SIGSEGV, lambda *_: None)
+        os.kill(os.getpid(), signal.SIGSEGV)
+        os.abort()
 """
 
 
@@ -90,6 +111,69 @@ class Restarts(DirectoryRun):
         self.crash(OK, f"{die % 'SEGV'}; {write}", "ls", "--fail", "sync", "--accept", "known")
         self.assertIn("a process of the recovery died: Segmentation fault", self.crash(
             VIOLATION, "touch db/new", f"""f() {{ [ -e "$1/new" ] || {die % 'SEGV'}; }}; f"""))
+
+    def test_a_fault_whose_handler_aborts_and_a_corrupt_heap_are_violations(self):
+        resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+        self.write("die.py", DYING)
+        workload = f"echo > db/log; sync db/log || {PYTHON} die.py %s"
+        self.assertIn("Segmentation fault in python",
+                      self.crash(VIOLATION, workload % "handler", "ls", "--fail", "sync"))
+        self.assertRegex(self.crash(VIOLATION, workload % "heap", "ls", "--fail", "sync"),
+                         "violation .*Aborted in python")
+        self.crash(OK, workload % "recovers", "ls", "--fail", "sync")
+        self.assertIn("has ended well, but a process of it died: Aborted",
+                      self.crash(OK, f"{PYTHON} die.py heap | cat; touch db/new", "ls"))
+
+    def test_a_program_in_the_background_that_does_not_start_again(self):
+        resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+        workload = "sh -c 'mkdir db/lock || %s; sync db; rmdir db/lock; echo done' & wait"
+        self.assertIn("the restart fails: a process of the workload died: Aborted",
+                      self.crash(VIOLATION, workload % "kill -ABRT $$", "ls", "--fail", "kill"))
+        self.assertIn("the restart has ended well but printed nothing",
+                      self.crash(OK, workload % "exit", "ls", "--fail", "kill"))
+        self.crash(OK, "sh -c 'kill -ABRT $$' || :; echo > db/log", "ls", "--fail", "kill")
+
+    def test_an_accepted_error_hides_no_other_with_the_same_last_line(self):
+        self.write("node", "Error: %s\n" + "    at f (w.js:1)\n" * 99 + "\nNode.js v20\n")
+        self.write("go", "panic: %s\n\ngoroutine 1:\n" + "main.f()\n\t/w.go:1\n" * 9)
+        for runtime in ("node", "go"):
+            workload = (f'mkdir db/lock || {{ printf "$(cat {runtime})" %s >&2; exit 1; }}; '
+                        "sync db; rmdir db/lock")
+            self.crash(VIOLATION, workload % "old", "ls", "--fail", "kill")
+            self.write("known", self.report()["violations"][0]["cause"])
+            for code, error in ((OK, "old"), (VIOLATION, "new")):
+                self.crash(code, workload % error, "ls", "--fail", "kill", "--accept", "known")
+
+    def test_an_accepted_violation_hides_no_death_and_no_failed_restart(self):
+        resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+        helper, other = "sh -c 'kill -SEGV $$' || :", "bash -c 'kill -SEGV $$' || :"
+        self.write("known", "* Segmentation fault in dash | * | *\n* fault in dash | in the run")
+        accepting = ("--accept", "known", "--fail", "kill")
+        self.crash(OK, f"{helper}; echo > db/log", "ls", *accepting)
+        self.assertRegex(
+            self.crash(VIOLATION, f"{helper}; {other}; echo > db/log", "ls", *accepting),
+            "violation .*fault in bash")
+        self.assertIn("the restart fails", self.crash(
+            VIOLATION, f"{helper}; mkdir db/lock; sync db; rmdir db/lock", "ls", *accepting))
+
+        check = """f() { [ -e "$1/new" ] || [ -z "$(cat)" ] || { %s; echo lost; exit 1; }; }; f"""
+        self.crash(VIOLATION, "touch db/new; echo new", check % ":")
+        self.write("known", self.report()["violations"][0]["cause"])
+        self.shell("rm db/new")
+        self.crash(VIOLATION, "touch db/new; echo new", check % f"{{ {other}; }} 2>/dev/null",
+                   "--accept", "known")
+
+    def test_a_pause_of_the_whole_job_is_no_hang(self):
+        workload = "touch db/log; touch ready; until [ -e resumed ]; do sleep 0.05; done"
+        with subprocess.Popen(self.words(workload, "ls", "--workload-seconds", "6"), cwd=self.top,
+                              stdout=subprocess.DEVNULL, start_new_session=True) as job:
+            self.wait_until((self.top / "ready").exists)
+            os.killpg(job.pid, signal.SIGSTOP)
+            time.sleep(6.5)
+            os.killpg(job.pid, signal.SIGCONT)
+            time.sleep(0.2)
+            (self.top / "resumed").touch()
+        self.assertEqual(job.returncode, OK)
 
 
 if __name__ == "__main__":

@@ -31,7 +31,8 @@ const char* sentence_on(Limit limit) {
                    "the link as an absolute one";
         case Limit::stores:
             return "stores to a mapping are seen only at syncs, directory operations, truncations "
-                   "and output, so no image has a value that was overwritten in between";
+                   "and output, so no image has a value that was overwritten in between; they are "
+                   "never made to fail";
         case Limit::attributes:
             return "changes of permissions, owners, times and extended attributes are never lost "
                    "in a crash";

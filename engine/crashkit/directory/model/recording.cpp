@@ -18,7 +18,7 @@ void each_field(Recording& value, auto& each) {
     each(value.root, value.nodes, value.initial_nodes, value.changes, value.namings, value.syncs,
          value.calls, value.output, value.outputs, value.outward_links, value.operations,
          value.attribute_changes, value.sites, value.has_output_dated_back, value.asks_for_io_uring,
-         value.workload_end, value.may_hide_early_reply, value.unnoticed_fault, value.limits);
+         value.workload_end, value.may_hide_early_reply, value.unnoticed_faults, value.limits);
 }
 void each_field(Call& value, auto& each) {
     each(value.action, value.function, value.path, value.source, value.node, value.printed,

@@ -147,8 +147,9 @@ struct Recording {
     bool has_output_dated_back = false;  // to the reply that led to it
     bool may_hide_early_reply = false;   // A sync lies between a reply and the date of its line.
     bool asks_for_io_uring = false;
-    std::string workload_end;     // as in a report
-    std::string unnoticed_fault;  // A process has died of it, but the workload has ended well.
+    std::string workload_end;  // as in a report
+    // Processes have died of these, but the workload has ended well.
+    std::vector<std::string> unnoticed_faults;
     std::map<Limit, std::string> limits;  // The workload has met these, each first at that place.
 };
 

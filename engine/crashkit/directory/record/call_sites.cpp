@@ -26,11 +26,12 @@ int find_no_debug_file(Dwfl_Module*, void**, const char*, Dwarf_Addr, const char
     return -1;
 }
 
+bool is_debuggable(const MappedRange& range) {
+    return range.is_executable && has_source_lines(range.path);
+}
+
 std::shared_ptr<Dwfl> unwinder_for(pid_t thread) {
-    const auto is_debuggable = [](const MappedRange& range) {
-        return range.is_executable && has_source_lines(range.path);
-    };
-    if (std::ranges::none_of(mapped_ranges(thread), is_debuggable)) return nullptr;
+    if (libdw() == nullptr) return nullptr;
     static const Dwfl_Callbacks callbacks{LIBDWFL(dwfl_linux_proc_find_elf), find_no_debug_file,
                                           nullptr, nullptr};
     std::shared_ptr<Dwfl> unwinder(LIBDWFL(dwfl_begin)(&callbacks), LIBDWFL(dwfl_end));
@@ -41,27 +42,47 @@ std::shared_ptr<Dwfl> unwinder_for(pid_t thread) {
     return is_ready ? unwinder : nullptr;
 }
 
-// Each address lies just after its call.
-int add_frame(Dwfl_Frame* frame, void* found) {
-    auto& addresses = *static_cast<std::vector<Dwarf_Addr>*>(found);
+struct StackFrame {
     Dwarf_Addr address = 0;
-    if (!LIBDWFL(dwfl_frame_pc)(frame, &address, nullptr)) return DWARF_CB_ABORT;
-    addresses.push_back(address - 1);
-    return addresses.size() < kFramesMax ? DWARF_CB_OK : DWARF_CB_ABORT;
+    bool is_interrupted = false;  // Otherwise the address lies just after a call.
+};
+
+int add_frame(Dwfl_Frame* frame, void* found) {
+    auto& stack = *static_cast<std::vector<StackFrame>*>(found);
+    StackFrame one;
+    if (!LIBDWFL(dwfl_frame_pc)(frame, &one.address, &one.is_interrupted)) return DWARF_CB_ABORT;
+    stack.push_back(one);
+    return stack.size() < kFramesMax ? DWARF_CB_OK : DWARF_CB_ABORT;
+}
+
+std::vector<StackFrame> stack_of(Dwfl* unwinder, pid_t thread) {
+    std::vector<StackFrame> stack;
+    LIBDWFL(dwfl_getthread_frames)(unwinder, thread, add_frame, &stack);
+    return stack;
 }
 
 }  // namespace
 
+std::vector<uint64_t> interrupted_addresses(pid_t thread) {
+    const std::shared_ptr<Dwfl> unwinder = unwinder_for(thread);
+    std::vector<uint64_t> addresses;
+    if (!unwinder) return addresses;
+    const std::vector<StackFrame> stack = stack_of(unwinder.get(), thread);
+    for (size_t depth = 1; depth < stack.size(); ++depth)
+        if (stack[depth].is_interrupted) addresses.push_back(stack[depth].address);
+    return addresses;
+}
+
 std::string CallSites::of(pid_t thread) {
     const auto [known, is_new] = unwinders_.try_emplace(thread);
-    if (is_new) known->second = unwinder_for(thread);
+    if (is_new && std::ranges::any_of(mapped_ranges(thread), is_debuggable))
+        known->second = unwinder_for(thread);
     Dwfl* const unwinder = known->second.get();
     if (unwinder == nullptr) return "";
-    std::vector<Dwarf_Addr> addresses;
-    LIBDWFL(dwfl_getthread_frames)(unwinder, thread, add_frame, &addresses);
     std::string text;
     size_t count = 0;
-    for (const Dwarf_Addr address : addresses) {
+    for (const StackFrame& frame : stack_of(unwinder, thread)) {
+        const Dwarf_Addr address = frame.address - 1;
         Dwfl_Module* const module = LIBDWFL(dwfl_addrmodule)(unwinder, address);
         Dwarf_Addr bias = 0;
         if (module == nullptr || LIBDWFL(dwfl_module_getelf)(module, &bias) == nullptr) continue;
@@ -81,6 +102,10 @@ std::string CallSites::of(pid_t thread) {
 #undef LIBDWFL
 
 #else
+
+std::vector<uint64_t> cinnabar::crash::directory::interrupted_addresses(pid_t) {
+    return {};
+}
 
 std::string cinnabar::crash::directory::CallSites::of(pid_t) {
     return "";

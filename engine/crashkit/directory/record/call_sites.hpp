@@ -9,10 +9,15 @@
 #include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 struct Dwfl;
 
 namespace cinnabar::crash::directory {
+
+// The addresses at which the signals whose handlers a stopped thread is running have interrupted
+// it. It needs no debug information, but finds none without libdw.
+std::vector<uint64_t> interrupted_addresses(pid_t thread);
 
 class CallSites {
   public:

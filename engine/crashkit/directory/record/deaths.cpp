@@ -3,11 +3,13 @@
 #include <sys/ptrace.h>
 #include <sys/wait.h>
 
+#include <algorithm>
 #include <csignal>
 #include <cstdint>
 #include <cstring>
 
 #include "crashkit/directory/paths.hpp"
+#include "crashkit/directory/record/call_sites.hpp"
 #include "crashkit/directory/record/tracee.hpp"
 
 namespace cinnabar::crash::directory {
@@ -29,6 +31,12 @@ bool is_blocked(pid_t thread, int signal) {
            (mask >> (signal - 1) & 1) != 0;
 }
 
+uint64_t instruction_address_of(pid_t thread) {
+    __ptrace_syscall_info info = {};
+    ::ptrace(PTRACE_GET_SYSCALL_INFO, thread, sizeof info, &info);
+    return info.instruction_pointer;
+}
+
 }  // namespace
 
 bool Death::is_fault() const {
@@ -47,32 +55,42 @@ void Deaths::before_signal(pid_t thread, int signal) {
     if (!is_fatal_signal(signal)) return;
     Signalled& signalled = signalled_[thread];
     signalled.program = program_of(thread);
-    if (is_fault_signal(signal))
-        signalled.fault = signal;
-    else
-        before_exit(thread);
+    signalled.signal = signal;
+    if (!is_fault_signal(signal)) return before_exit(thread);
+    signalled.fault = signal;
+    signalled.fault_addresses.insert(instruction_address_of(thread));
 }
 
 // Many servers print a backtrace in the handler of a fault, and then abort or exit. A signal is
-// blocked while its handler runs, which tells them from a runtime that has recovered from a fault.
+// usually blocked while its handler runs, which tells them from a runtime that has recovered from a
+// fault. The JVM and the sanitizers leave it unblocked, so their stack has to show it.
 void Deaths::before_exit(pid_t thread) {
-    if (const auto known = signalled_.find(thread);
-        known != signalled_.end() && known->second.fault != 0)
-        known->second.ends_in_handler = is_blocked(thread, known->second.fault);
+    const auto known = signalled_.find(thread);
+    if (known == signalled_.end() || known->second.fault == 0) return;
+    Signalled& signalled = known->second;
+    const auto has_faulted = [&](uint64_t at) { return signalled.fault_addresses.contains(at); };
+    signalled.ends_in_handler = is_blocked(thread, signalled.fault) ||
+                                std::ranges::any_of(interrupted_addresses(thread), has_faulted);
 }
 
 // All threads of a process end with its signal, but only one of them has received it.
 void Deaths::thread_ended(pid_t thread, int status) {
     Death death{WIFSIGNALED(status) ? WTERMSIG(status) : 0};
-    if (const auto signalled = signalled_.extract(thread)) {
-        death.program = signalled.mapped().program;
-        if (signalled.mapped().ends_in_handler && status != 0)
-            death.signal = signalled.mapped().fault;
-    }
+    const auto entry = signalled_.extract(thread);
+    const Signalled signalled = entry ? entry.mapped() : Signalled();
+    const bool is_of_fault = signalled.ends_in_handler && status != 0;
+    if (is_of_fault) death.signal = signalled.fault;
     if (!is_fatal_signal(death.signal)) return;
-    if (worst_.signal == 0 || (death.is_fault() && !worst_.is_fault()) ||
-        (death.signal == worst_.signal && worst_.program.empty()))
-        worst_ = death;
+    if (!is_of_fault && death.signal != signalled.signal) {
+        other_ = death;
+        return;
+    }
+    death.program = signalled.program;
+    if (std::ranges::count(received_, death) == 0) received_.push_back(death);
+}
+
+std::vector<Death> Deaths::all() const {
+    return received_.empty() && other_.signal != 0 ? std::vector{other_} : received_;
 }
 
 }  // namespace cinnabar::crash::directory

@@ -1,15 +1,18 @@
-// Finds out whether some process of a job has died of a signal of its own making.
+// Finds out which processes of a job have died of a signal of their own making.
 #pragma once
 
 #include <sys/types.h>
 
+#include <cstdint>
 #include <map>
+#include <set>
 #include <string>
+#include <vector>
 
 namespace cinnabar::crash::directory {
 
 struct Death {
-    int signal = 0;  // It is 0 if no process has died so.
+    int signal = 0;
     std::string program = {};
 
     // Unlike an abort or a trap, a fault such as SIGSEGV is never a way to stop on purpose.
@@ -31,18 +34,21 @@ class Deaths {
     // `status` is that of waitpid.
     void thread_ended(pid_t thread, int status);
 
-    // The first fault, or else the first abort.
-    const Death& worst() const { return worst_; }
+    // They are in the order of time, without repetitions.
+    std::vector<Death> all() const;
 
   private:
     struct Signalled {
         std::string program;
-        int fault = 0;  // the last one that it has received
+        int signal = 0;                      // the last one that it has received
+        int fault = 0;                       // the same among the faults
+        std::set<uint64_t> fault_addresses;  // A handler may recover from faults of its own.
         bool ends_in_handler = false;
     };
 
     std::map<pid_t, Signalled> signalled_;
-    Death worst_;
+    std::vector<Death> received_;
+    Death other_;  // It is of a thread that was not seen to receive its signal.
 };
 
 }  // namespace cinnabar::crash::directory

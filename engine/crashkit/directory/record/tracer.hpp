@@ -84,7 +84,13 @@ struct Ending {
     int number = 0;  // the exit code or the signal of the first process
     // The names of the programs that a job which waits for its descendants has timed out on.
     std::string running = {};
-    Death death = {};  // of any of its processes
+    std::vector<Death> deaths = {};  // of any of its processes
+
+    // Whether the first process has died so, or is a shell that passes such a death on.
+    bool shows(const Death& death) const {
+        return (kind == Kind::signalled && number == death.signal) ||
+               (kind == Kind::exited && number == 128 + death.signal);
+    }
 
     // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 takes the implicit 0 for a pointer.
     friend auto operator<=>(const Ending&, const Ending&) = default;

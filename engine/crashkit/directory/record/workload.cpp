@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <cstdlib>
 #include <cstring>
+#include <sstream>
 
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/model/call_text.hpp"
@@ -39,15 +40,37 @@ std::chrono::milliseconds time_for_restart(const Context& context,
     return time_max > most / kFactor ? most : kFactor * time_max;
 }
 
+// The last line is often the same for all errors, such as the version of Node.js, Rust's hint on
+// backtraces, or a shell's "Aborted". Frames are indented. In Go, only their second line is.
+std::string error_lines_in(const std::string& errors) {
+    constexpr size_t kLinesMax = 3;
+    std::vector<std::string> lines;
+    std::istringstream all(errors);
+    for (std::string line; std::getline(all, line);) {
+        if (line.starts_with("\t/") && !lines.empty()) lines.pop_back();
+        if (line.find_first_not_of(" \t") == 0) lines.push_back(line);
+    }
+    std::string text;
+    for (size_t at = lines.size() - std::min(lines.size(), kLinesMax); at < lines.size(); ++at)
+        text += (text.empty() ? "" : "\n") + lines[at];
+    return text;
+}
+
 namespace {
 
-std::string last_words_in(int file) {
-    constexpr off_t kBytesMax = 600;
+// It is long enough for a message and its backtrace.
+std::string end_of_errors(int file) {
+    constexpr off_t kBytesMax = 32 << 10;
     const off_t end = ::lseek(file, 0, SEEK_END);
     std::string text(static_cast<size_t>(std::clamp<off_t>(end, 0, kBytesMax)), ' ');
     if (::pread(file, text.data(), text.size(), end - std::ssize(text)) < 0) return "";
     text.erase(text.find_last_not_of(" \n") + 1);
     return text;
+}
+
+std::string last_words_in(const std::string& errors) {
+    constexpr size_t kBytesMax = 600;
+    return errors.substr(errors.size() - std::min(errors.size(), kBytesMax));
 }
 
 void find_operations(const Subject& subject, Recording& recording) {
@@ -90,14 +113,17 @@ class WorkloadTracer {
 
     void run() {
         const auto begin = std::chrono::steady_clock::now();
-        run_.ending = trace(false, run_.last_words);
+        std::string errors;
+        run_.ending = trace(false, errors);
+        run_.last_words = last_words_in(errors);
         run_.time = std::chrono::duration_cast<std::chrono::milliseconds>(
             std::chrono::steady_clock::now() - begin);
         run_.has_injected = recorder_.faults().has_injected();
         Recording& recording = run_.recording;
         recording.workload_end = text_of_ending(run_.ending, time_max_);
-        if (recording.workload_end.empty() && run_.ending.death.is_fault())
-            recording.unnoticed_fault = run_.ending.death.text();
+        for (const Death& death : run_.ending.deaths)
+            if (recording.workload_end.empty() && death.is_fault())
+                recording.unnoticed_faults.push_back(death.text());
     }
 
     // `printed` is the output of an earlier run that is not in this recording.
@@ -106,7 +132,10 @@ class WorkloadTracer {
         run_.recording.output += printed;
         recorder_.note_restart();
         Restart restart{run_.recording.calls.size() - 1};
-        restart.ending = trace(true, restart.last_words);
+        std::string errors;
+        restart.ending = trace(true, errors);
+        restart.last_words = last_words_in(errors);
+        restart.error = error_lines_in(errors);
         if (restart.ending.kind == Ending::Kind::stopped) run_.ending = restart.ending;
         run_.restart = std::move(restart);
     }
@@ -130,7 +159,7 @@ class WorkloadTracer {
     }
 
   private:
-    Ending trace(bool is_restart, std::string& last_words) {
+    Ending trace(bool is_restart, std::string& standard_error) {
         const os::Descriptor errors(::memfd_create("cinnabar-errors", MFD_CLOEXEC));
         if (::fcntl(errors.get(), F_SETFL, O_APPEND) != 0)
             throw_system_error("cannot create a file");
@@ -148,7 +177,7 @@ class WorkloadTracer {
                                              .waits_for_descendants = true,
                                              .goes_on = context_.goes_on},
                                             recorder_);
-        last_words = last_words_in(errors.get());
+        standard_error = end_of_errors(errors.get());
         return ending;
     }
 

@@ -13,7 +13,8 @@ namespace cinnabar::crash::directory {
 struct Restart {
     size_t call = 0;  // It marks the restart in the recording.
     Ending ending = {};
-    std::string last_words = {};
+    std::string last_words = {};  // the end of its standard error
+    std::string error = {};       // as error_lines_in() gives it
 };
 
 struct WorkloadRun {
@@ -29,6 +30,9 @@ struct WorkloadRun {
 
 // It is empty if the workload has ended well.
 std::string text_of_ending(const Ending& ending, std::chrono::milliseconds time_max);
+
+// The last three lines of a program's errors that are no part of a backtrace.
+std::string error_lines_in(const std::string& errors);
 
 // A restart that exceeds its time is a violation, which a busy machine must not cause. So it gets
 // more than the run before it, whose limit is `time_max`.

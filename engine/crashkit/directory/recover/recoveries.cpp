@@ -190,10 +190,16 @@ Verdict Recoveries::verdict_on(const Outcome& outcome, std::string_view printed)
         return {ViolationKind::threw,
                 "the output of the recovery exceeds " + size_text(Desk::kTextMax)};
     Verdict verdict = subject_.judge(outcome.first, outcome.second, printed);
-    // A script may overlook the death of a program, as in a pipeline.
-    if (outcome.first.death.is_fault() && (verdict.what.empty() || verdict.is_refusal))
-        return {ViolationKind::crashed,
-                "a process of the recovery died: " + outcome.first.death.text()};
+    // A script may overlook the death of a program, as in a pipeline. An accepted message must not
+    // hide that either.
+    for (const Death& death : outcome.first.deaths) {
+        if (!death.is_fault()) continue;
+        const std::string died = "a process of the recovery died: " + death.text();
+        if (verdict.what.empty() || verdict.is_refusal)
+            verdict = {ViolationKind::crashed, died};
+        else if (!outcome.first.shows(death))
+            verdict.what += "; " + died;
+    }
     return verdict;
 }
 

@@ -16,12 +16,14 @@ namespace cinnabar::crash::directory {
 void each_field(ImageChanges::Range& value, auto& each) {
     each(value.inode, value.offset, value.length);
 }
+void each_field(Death& value, auto& each) {
+    each(value.signal, value.program);
+}
 void each_field(Recovered& value, auto& each) {
     each(value.ending.kind, value.ending.number, value.said, value.changes.ranges,
          value.changes.paths, value.changes.patterns, value.has_opened_its_image,
          value.found_address_in_use, value.original_opened, value.has_opened_a_file,
-         value.has_connected, value.has_bound, value.ending.death.signal,
-         value.ending.death.program);
+         value.has_connected, value.has_bound, value.ending.deaths);
 }
 
 namespace {

@@ -1,6 +1,8 @@
 #include "crashkit/directory/search/endings.hpp"
 
 #include <algorithm>
+#include <array>
+#include <csignal>
 
 #include "crashkit/directory/paths.hpp"
 #include "crashkit/directory/search/causes.hpp"
@@ -24,41 +26,89 @@ std::string with_words(const std::string& text, const std::string& last_words) {
     return last_words.empty() ? text : text + ": " + last_words;
 }
 
-// A program names its error last.
-std::string last_line_of(const std::string& text) {
-    return text.substr(text.rfind('\n') + 1);
-}
-
 Violation fault_in(const std::string& run, const std::string& death,
                    const std::string& last_words) {
     const std::string what = "a process of the workload died: " + death;
     return violation_in(run, ViolationKind::crashed, with_words(what, last_words), what);
 }
 
+// These begin the messages with which glibc aborts.
+bool reports_corruption(const std::string& last_words) {
+    constexpr std::array kMessages = {"free(): ",
+                                      "malloc(): ",
+                                      "realloc(): ",
+                                      "malloc_consolidate(): ",
+                                      "munmap_chunk(): ",
+                                      "mremap_chunk(): ",
+                                      "double free or corruption",
+                                      "corrupted size vs. prev_size",
+                                      "corrupted double-linked list",
+                                      "*** stack smashing detected",
+                                      "*** buffer overflow detected"};
+    const std::string lines = "\n" + last_words;
+    return std::ranges::any_of(kMessages, [&](const char* message) {
+        return lines.find(std::string("\n") + message) != lines.npos;
+    });
+}
+
+bool counts_as_fault(const Death& death, const std::string& last_words) {
+    return death.is_fault() || (death.signal == SIGABRT && reports_corruption(last_words));
+}
+
+std::vector<Violation> faults_in(const std::string& run, const Ending& ending,
+                                 const std::string& last_words) {
+    std::vector<Violation> all;
+    for (const Death& death : ending.deaths)
+        if (counts_as_fault(death, last_words))
+            all.push_back(fault_in(run, death.text(), last_words));
+    return all;
+}
+
+Violation failed_restart(const Restart& restart, const std::string& end) {
+    const bool has_hung = restart.ending.kind == Ending::Kind::timed_out;
+    return violation_in("the restart", has_hung ? ViolationKind::hung : ViolationKind::crashed,
+                        with_words("the restart fails: " + end, restart.last_words),
+                        with_words(end, restart.error));
+}
+
 }  // namespace
 
-Violation fault_of_workload(const std::string& death, const std::string& last_words) {
-    return fault_in("the run", death, last_words);
+Violation fault_of_workload(const std::string& death) {
+    return fault_in("the run", death, "");
+}
+
+std::vector<Violation> faults_of_run(const WorkloadRun& run) {
+    return faults_in("the run", run.ending, run.last_words);
+}
+
+std::vector<Violation> faults_of_restart(const Restart& restart) {
+    return faults_in("the restart", restart.ending, restart.last_words);
 }
 
 std::optional<Violation> failure_of_restart(const WorkloadRun& run, const Subject& subject,
-                                            std::chrono::milliseconds time_max) {
-    const auto& [call, ending, last_words] = run.restart.value();
-    if (ending.death.is_fault()) return fault_in("the restart", ending.death.text(), last_words);
-    if (const std::string end = text_of_ending(ending, time_max); !end.empty())
-        return violation_in(
-            "the restart",
-            ending.kind == Ending::Kind::timed_out ? ViolationKind::hung : ViolationKind::crashed,
-            with_words("the restart fails: " + end, last_words),
-            with_words(end, last_line_of(last_words)));
+                                            std::chrono::milliseconds time_max,
+                                            std::span<const Death> usual) {
+    const Restart& restart = run.restart.value();
+    const Ending& ending = restart.ending;
+    const auto is_fault = [&](const Death& one) {
+        return counts_as_fault(one, restart.last_words);
+    };
+    const bool ends_in_fault = std::ranges::any_of(
+        ending.deaths, [&](const Death& one) { return is_fault(one) && ending.shows(one); });
+    if (const std::string end = text_of_ending(ending, time_max); !end.empty() && !ends_in_fault)
+        return failed_restart(restart, end);
+    for (const Death& death : ending.deaths)
+        if (!is_fault(death) && std::ranges::count(usual, death) == 0)
+            return failed_restart(restart, "a process of the workload died: " + death.text());
+    if (ends_in_fault) return std::nullopt;
     Report said;
     const Recording& recording = run.recording;
-    subject.complete(std::string_view(recording.output).substr(recording.calls[call].printed),
-                     said);
+    const size_t printed_before = recording.calls[restart.call].printed;
+    subject.complete(std::string_view(recording.output).substr(printed_before), said);
     if (said.clean()) return std::nullopt;
     const Violation& first = said.violations.front();
     return violation_in("the restart", first.kind, "the restart fails: " + first.what,
-                        last_line_of(first.what.substr(0, first.what.find_last_not_of('\n') + 1)));
+                        error_lines_in(first.what));
 }
 
 std::string quoted_words(std::string last_words) {

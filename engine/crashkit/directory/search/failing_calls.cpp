@@ -119,23 +119,21 @@ class FailingRuns {
         unfinished_ += reruns_.search(examination) ? 0 : 1;
         const std::string after = "a " + calls[failure].function;
         const std::string example = "the " + text_of_call(recording, failure);
-        if (run.ending.death.is_fault())
-            reruns_.add_ending(examination,
-                               {fault_of_workload(run.ending.death.text(), run.last_words)});
-        else
-            reruns_.remark_on(run.ending, run.last_words, after, example);
+        const std::vector<Violation> faults = faults_of_run(run);
+        for (const Violation& fault : faults) reruns_.add_ending(examination, {fault});
+        if (faults.empty()) reruns_.remark_on(run.ending, run.last_words, after, example);
         if (!run.restart) return;
+        for (const Violation& fault : faults_of_restart(*run.restart))
+            reruns_.add_ending(examination, with_directory_at_restart(run, fault).first);
         if (const auto failed = reruns_.failure_of_restart(run))
             reruns_.unless_stopped([&] { add_failed_restart(run, examination, *failed); });
-        else
-            reruns_.remark_on(run.restart->ending, run.restart->last_words,
-                              after + " and a restart", example);
+        else if (run.restart->ending.deaths.empty())
+            reruns_.remark_on_restart(run, after, example);
     }
 
-    // The violation's image is the directory as the restart found it. A program need not start on
-    // a directory that its recovery may refuse.
-    void add_failed_restart(const WorkloadRun& run, const Examination& examination,
-                            const Violation& violation) {
+    // The violation's image is the directory as the restart found it, which is returned too.
+    std::pair<Explanation, DirectoryState> with_directory_at_restart(
+        const WorkloadRun& run, const Violation& violation) const {
         const Recording& recording = run.recording;
         const size_t restart = run.restart.value().call;
         const Timeline timeline(recording, context_.options.model);
@@ -150,15 +148,22 @@ class FailingRuns {
                 token_of(point, index, checksum_of(recording, context_.options.model));
             state = point.state();
         }
-        if (recording.calls[restart].printed == 0 && !run.restart->ending.death.is_fault()) {
-            Recoveries recoveries(context_, recording, reruns_.subject(), 1);
+        found.write_image = image_writer(recording, state);
+        return {std::move(found), std::move(state)};
+    }
+
+    // A program need not start on a directory that its recovery may refuse.
+    void add_failed_restart(const WorkloadRun& run, const Examination& examination,
+                            const Violation& violation) {
+        auto [found, state] = with_directory_at_restart(run, violation);
+        if (run.recording.calls[run.restart.value().call].printed == 0) {
+            Recoveries recoveries(context_, run.recording, reruns_.subject(), 1);
             if (recoveries.has_refused(state, "") && recoveries.may_refuse())
                 return context_.remark(
                     "a restart fails on a directory that the recovery refuses, which is accepted "
                     "before the first output",
                     examination.scope.circumstance);
         }
-        found.write_image = image_writer(recording, std::move(state));
         reruns_.add_ending(examination, std::move(found));
     }
 

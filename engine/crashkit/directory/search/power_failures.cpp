@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "crashkit/directory/search/endings.hpp"
 #include "crashkit/explain/violation.hpp"
 
 namespace cinnabar::crash::directory {
@@ -63,19 +64,20 @@ class PowerFailures {
                 in_quotes(token);
         };
         unfinished_ += reruns_.search(examination) ? 0 : 1;
-        const auto failed = reruns_.failure_of_restart(run);
-        if (!failed)
-            return reruns_.remark_on(restart.ending, restart.last_words,
-                                     "a power failure and a restart", failure);
-        // This violation's image is the one that the restart began with.
-        Explanation found{.violation = *failed, .write_image = image_writer(first_, point.state())};
-        found.violation.replay = token;
+        std::vector<Violation> all = faults_of_restart(restart);
+        if (const auto failed = reruns_.failure_of_restart(run)) all.push_back(*failed);
+        if (all.empty()) return reruns_.remark_on_restart(run, "a power failure", failure);
         examination.is_saved_with_violations = false;
         examination.annotate = [&](Violation& violation) {
             violation.where += ", after " + failure;
             violation.operations = crash.operations;
         };
-        reruns_.add_ending(examination, std::move(found));
+        // The image of these violations is the one that the restart began with.
+        for (Violation& violation : all) {
+            violation.replay = token;
+            reruns_.add_ending(examination, {.violation = std::move(violation),
+                                             .write_image = image_writer(first_, point.state())});
+        }
     }
 
     Reruns& reruns_;

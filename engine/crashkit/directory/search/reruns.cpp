@@ -19,6 +19,15 @@ namespace {
 constexpr size_t kPointsAfterAFailure = 3;  // They are tested whatever the time.
 constexpr std::chrono::milliseconds kShortestPatience(10'000);
 
+std::string first_after(const std::string& example, const std::string& last_words) {
+    return "first after " + example +
+           (last_words.empty() ? "" : ", with the standard error " + quoted_words(last_words));
+}
+
+bool has_restart_printed(const WorkloadRun& run) {
+    return run.recording.output.size() > run.recording.calls[run.restart.value().call].printed;
+}
+
 }  // namespace
 
 bool Reruns::goes_on() const {
@@ -63,13 +72,19 @@ void Reruns::require_second_run() {
     const WorkloadRun run = record({.restarts = true});
     unless_stopped([&] {
         const Recording& recording = run.recording;
+        const Restart& restart = run.restart.value();
+        usual_deaths_ = restart.ending.deaths;
+        restart_prints_ = has_restart_printed(run);
         const auto failure = failure_of_restart(run);
         // A fault is a violation wherever it happens.
-        if (failure && run.restart->ending.death.is_fault())
-            return add_ending({.recording = recording,
-                               .subject = subject_,
-                               .scope = {.circumstance = "after the end"}},
-                              {*failure});
+        if (std::vector<Violation> all = faults_of_restart(restart); !all.empty()) {
+            if (failure) all.push_back(*failure);
+            const Examination examination{.recording = recording,
+                                          .subject = subject_,
+                                          .scope = {.circumstance = "after the end"}};
+            for (const Violation& violation : all) add_ending(examination, {violation});
+            return;
+        }
         std::string wrong = failure ? failure->what : "";
         // An accepted violation may show here too. The searches then tell it from others.
         if (wrong.empty() && context_.accepted.empty())
@@ -116,7 +131,8 @@ bool Reruns::search(const Examination& examination) {
 }
 
 std::optional<Violation> Reruns::failure_of_restart(const WorkloadRun& run) const {
-    return directory::failure_of_restart(run, subject_, time_for_restart(context_, patience()));
+    return directory::failure_of_restart(run, subject_, time_for_restart(context_, patience()),
+                                         usual_deaths_);
 }
 
 void Reruns::add_ending(const Examination& examination, Explanation found) {
@@ -126,15 +142,23 @@ void Reruns::add_ending(const Examination& examination, Explanation found) {
 
 void Reruns::remark_on(const Ending& ending, const std::string& last_words,
                        const std::string& after, const std::string& example) {
-    if (ending.death.signal == 0 && ending.kind == Ending::Kind::exited) return;
-    const std::string what = ending.death.signal != 0
-                                 ? "a process of the workload died: " + ending.death.text()
-                                 : text_of_ending(ending, patience());
-    if (what.empty()) return;
-    context_.remark(
-        "after " + after + ", " + what,
-        "first after " + example +
-            (last_words.empty() ? "" : ", with the standard error " + quoted_words(last_words)));
+    const std::string first = first_after(example, last_words);
+    for (const Death& death : ending.deaths)
+        context_.remark("after " + after + ", a process of the workload died: " + death.text(),
+                        first);
+    if (!ending.deaths.empty() || ending.kind == Ending::Kind::exited) return;
+    if (const std::string what = text_of_ending(ending, patience()); !what.empty())
+        context_.remark("after " + after + ", " + what, first);
+}
+
+void Reruns::remark_on_restart(const WorkloadRun& run, const std::string& after,
+                               const std::string& example) {
+    if (restart_prints_ && !has_restart_printed(run))
+        context_.remark(
+            "after " + after +
+                ", the restart has ended well but printed nothing, unlike "
+                "one after no failure; does a script ignore the exit code of a program?",
+            first_after(example, run.restart.value().last_words));
 }
 
 void rerun_workload(Context& context, const WorkloadRun& first, Subject& subject,

@@ -5,6 +5,7 @@
 #include <chrono>
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "crashkit/directory/record/workload.hpp"
 #include "crashkit/directory/search/examination.hpp"
@@ -44,6 +45,9 @@ class Reruns {
     // kind of failure that came before, and `example` the failure itself.
     void remark_on(const Ending& ending, const std::string& last_words, const std::string& after,
                    const std::string& example);
+    // The same for a restart that has no violation.
+    void remark_on_restart(const WorkloadRun& run, const std::string& after,
+                           const std::string& example);
     // Runs a step that may throw Stopped.
     void unless_stopped(const std::function<void()>& step);
 
@@ -57,6 +61,9 @@ class Reruns {
     Examined& examined_;
     bool is_interrupted_ = false;
     bool has_run_twice_ = false;
+    // These two describe the restart that follows no failure.
+    std::vector<Death> usual_deaths_;
+    bool restart_prints_ = false;
 };
 
 // Makes the further runs that the options ask for. The directory is left as it was found.
