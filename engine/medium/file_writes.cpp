@@ -29,6 +29,9 @@ constexpr uint64_t kPayloadBytesMin = 4000;
 // large folio. A store through the mapping would have all of that written.
 constexpr uint64_t kAfterLargeBytes = 8192;
 
+// A thread that writes no longer frames needs no Staging.
+constexpr size_t kOnStackBytes = 1024;
+
 // It holds the largest frame of a default segment and a page, and fits a processor's second-level
 // cache.
 struct alignas(format::kLineBytes) Staging {
@@ -76,18 +79,18 @@ bool FileWrites::store_frame(std::byte* to, const FrameWords& header, std::span<
                              uint32_t seed, StoreKind kind) {
     uint64_t payload_bytes = 0;
     for (const Bytes& part : parts) payload_bytes += part.size();
-    const auto address = reinterpret_cast<uintptr_t>(to);
-    const bool follows_large = std::ranges::any_of(last_large_ends_, [&](const auto& end) {
+    const auto is_just_before = [address = reinterpret_cast<uintptr_t>(to)](const auto& end) {
         return address - end.load(std::memory_order_relaxed) < kAfterLargeBytes;
-    });
+    };
     const bool is_alone = count_frame();
     const uint64_t length = format::padded_bytes(payload_bytes);
-    if (kind == StoreKind::cached && payload_bytes < kPayloadBytesMin && !follows_large &&
-        !is_alone)
+    if (!is_alone && kind == StoreKind::cached && payload_bytes < kPayloadBytesMin &&
+        std::ranges::none_of(last_large_ends_, is_just_before))
         return !make_writable(to, length);
     const Target target = target_of(to, length);
-    const auto staging =
-        target.cache != nullptr ? staging_of_this_thread() : std::span<std::byte>();
+    if (target.cache == nullptr) return !make_writable(to, length);
+    alignas(format::kLineBytes) std::array<std::byte, kOnStackBytes> on_stack;
+    const auto staging = length <= on_stack.size() ? on_stack : staging_of_this_thread();
     if (staging.empty()) return !make_writable(to, length);
 
     prepare_large_write(target, to, length);
@@ -149,7 +152,7 @@ bool FileWrites::make_writable(const std::byte* to, uint64_t length) {
 bool FileWrites::count_frame() {
     const size_t earlier = frames_since_sync_.load(std::memory_order_relaxed);
     if (earlier <= caches_.size()) frames_since_sync_.store(earlier + 1, std::memory_order_relaxed);
-    return earlier < caches_.size() && had_one_frame_.load(std::memory_order_relaxed);
+    return earlier < caches_.size() && has_one_frame_per_sync();
 }
 
 void FileWrites::note_sync() {

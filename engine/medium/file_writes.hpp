@@ -42,6 +42,8 @@ class FileWrites {
     // A sync has protected the pages that it has written.
     void note_sync();
 
+    // Small frames are then written with system calls too.
+    bool has_one_frame_per_sync() const { return had_one_frame_.load(std::memory_order_relaxed); }
     const std::atomic<bool>& has_failed() const { return has_failed_; }
     // Errors: io (a write has failed).
     Result<void> status() const;

@@ -27,6 +27,10 @@ constexpr uint64_t kUnitsPerFolioMax = (uint64_t{2} << 20) / kUnitBytes;
 // A unit that was prepared this recently is assumed to be still in the cache.
 constexpr std::chrono::seconds kFreshFor{10};
 
+// Pages are unmapped only for a writer that will be back long before they cease to be fresh. Then
+// they would be dropped and read again.
+constexpr std::chrono::seconds kBusyWithin{1};
+
 // Returns whether the range has blocks that are reserved and were never written.
 bool dirty_unwritten_blocks(const os::File& file, std::byte* base, uint64_t offset,
                             uint64_t length) {
@@ -99,27 +103,41 @@ void PageCache::prepare(const std::byte* from, size_t length, Writes writes) {
     if (!std::exchange(synced_, true)) (void)file_.sync();
     const auto begin = static_cast<uint64_t>(from - mapping->data());
     const auto needs_read = [&](uint64_t unit) {
-        return writes == Writes::partial_pages || !try_clear(unit);
+        return writes != Writes::whole_pages || !try_clear(unit);
     };
+    const Clock::time_point now = Clock::now();
+    const bool unmaps = writes == Writes::partial_pages_by_calls && segment_bytes_ >= kUnitBytes &&
+                        now - std::exchange(last_prepared_for_calls_, now) < kBusyWithin;
     uint64_t index = begin / kUnitBytes;
+    if (index > 0 && units_[index - 1].pages == Unit::Pages::unmapped_at_tail &&
+        units_[index - 1].is_fresh())
+        map(index - 1, *mapping);
     for (; index * kUnitBytes < begin + length; ++index) {
         if (!needs_read(index)) continue;
         request(index);
         Unit& unit = units_[index];
-        if (unit.pages == Unit::Pages::mapped) continue;
-        const uint64_t offset = index * kUnitBytes;
-        const uint64_t bytes = std::min(kUnitBytes, mapping->size() - offset);
-        ::madvise(mapping->data() + offset, bytes, MADV_POPULATE_READ);
-        unit.pages = Unit::Pages::mapped;
-        // The unit may contain the headers of another segment.
-        if (may_expose_stale_blocks_ && segment_bytes_ < kUnitBytes) continue;
-        // This advice starts the write-back and leaves mapped pages in the cache. Unlike
-        // sync_file_range, it passes through overlayfs.
-        if (!std::exchange(unit.has_written_blocks, true) &&
-            dirty_unwritten_blocks(file_, mapping->data(), offset, bytes))
-            advise(offset, bytes, POSIX_FADV_DONTNEED);
+        if (!unmaps || !unit.has_written_blocks) map(index, *mapping);
+        if (!unmaps) continue;
+        if (unit.pages != Unit::Pages::unmapped_at_tail) unmap(index * kUnitBytes, kUnitBytes);
+        unit.pages = Unit::Pages::unmapped_at_tail;
+        unit.since = now;
     }
     if (index < units_.size() && needs_read(index)) request(index);
+}
+
+// Also writes the unit's reserved blocks. The unit is fresh, so no fault reads ahead.
+void PageCache::map(uint64_t unit, std::span<std::byte> mapping) {
+    if (std::exchange(units_[unit].pages, Unit::Pages::mapped) == Unit::Pages::mapped) return;
+    const uint64_t offset = unit * kUnitBytes;
+    const uint64_t bytes = std::min(kUnitBytes, mapping.size() - offset);
+    ::madvise(mapping.data() + offset, bytes, MADV_POPULATE_READ);
+    // The unit may contain the headers of another segment.
+    if (may_expose_stale_blocks_ && segment_bytes_ < kUnitBytes) return;
+    // This advice starts the write-back and leaves mapped pages in the cache. Unlike
+    // sync_file_range, it passes through overlayfs.
+    if (!std::exchange(units_[unit].has_written_blocks, true) &&
+        dirty_unwritten_blocks(file_, mapping.data(), offset, bytes))
+        advise(offset, bytes, POSIX_FADV_DONTNEED);
 }
 
 // The kernel drops only folios that lie wholly within the range that it is given, so the range

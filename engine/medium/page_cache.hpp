@@ -9,6 +9,10 @@
 // written once. The pages stay mapped, which keeps other programs from replacing them. This goes in
 // small steps, whose reads and writes run in the background.
 //
+// The write-back of a mapped page also walks the page tables, which adds 4 % to the processor time
+// of a small force. So the pages at the tail of a busy writer that uses only system calls are
+// unmapped until it has passed them.
+//
 // A large write costs least in large folios, which it allocates itself where the cache is empty. So
 // single pages that no small force has used lately make way for it.
 //
@@ -39,7 +43,7 @@ Result<void> write_reserved_blocks(const os::File& file, std::byte* base, uint64
                                    uint64_t length);
 
 // How a stream writes the pages that it enters. Whole pages need not be read first.
-enum class Writes : uint8_t { partial_pages, whole_pages };
+enum class Writes : uint8_t { partial_pages, partial_pages_by_calls, whole_pages };
 
 class PageCache {
   public:
@@ -73,13 +77,13 @@ class PageCache {
 
     // A part of the file that is prepared in one step.
     struct Unit {
-        enum class Pages : uint8_t { unknown, requested, mapped };
+        enum class Pages : uint8_t { unknown, requested, unmapped_at_tail, mapped };
 
         Pages pages = Pages::unknown;
         bool has_written_blocks = false;
         bool is_cleared = false;
         uint32_t large_bytes = 0;  // Large writes have made way up to here.
-        Clock::time_point since;   // For the last two states.
+        Clock::time_point since;   // For all states but the first.
 
         bool is_fresh() const;
     };
@@ -88,6 +92,7 @@ class PageCache {
     const std::span<std::byte>* mapping_of(const std::byte* at) const;
     void drop_large_folios(uint64_t unit);
     void request(uint64_t unit);
+    void map(uint64_t unit, std::span<std::byte> mapping);
     bool try_clear(uint64_t unit);
     void unmap(uint64_t offset, uint64_t length) const;
     void advise(uint64_t offset, uint64_t length, int advice) const;
@@ -100,6 +105,7 @@ class PageCache {
     mutable std::mutex mutex_;
     std::vector<std::span<std::byte>> mappings_;  // The newest is the first.
     std::vector<Unit> units_;
+    Clock::time_point last_prepared_for_calls_;
     bool synced_ = false;
 };
 

@@ -9,6 +9,7 @@
 #include <sys/wait.h>
 
 #include "base/shared_word.hpp"
+#include "base/system_page.hpp"
 #include "cinnabar/mirror.hpp"
 #include "fixture.hpp"
 #include "os/file.hpp"
@@ -67,6 +68,29 @@ TEST_P(DiskWrites, AreSmallAfterTheFileWasRead) {
     expect_small_forces(stream);
     read_from_the_disk();
     expect_small_forces(stream);
+}
+
+TEST_P(DiskWrites, OfABusyLoneWriterFindTheirPagesUnmappedAndLeaveThemMapped) {
+    create(4 * kMegabyte, 24 * kMegabyte);
+    Log log = open();
+    Stream stream = must(log.add_stream("s", Writers::one));
+    const auto record = pattern(0, 3000);
+    const Lsn first = must(stream.append(record));
+    const std::byte* const base = must(must(stream.read()).next())->payload.data() - first.value;
+    const auto is_mapped = [&](Lsn lsn) {
+        const auto page = reinterpret_cast<uintptr_t>(base + lsn.value) / system_page_bytes();
+        uint64_t entry = 0;
+        must(must(os::File::open("/proc/self/pagemap"))
+                 .read(page * sizeof entry, std::as_writable_bytes(std::span(&entry, 1))));
+        return entry >> 63 != 0;
+    };
+    // A writer on a loaded machine may take a while to count as busy.
+    Lsn unmapped = first;
+    while (is_mapped(unmapped) && unmapped.value < 3 * kMegabyte)
+        unmapped = must(stream.append(record));
+    ASSERT_FALSE(is_mapped(unmapped));
+    for (int i = 0; i < 100; ++i) must(stream.append(record));
+    EXPECT_TRUE(is_mapped(unmapped));
 }
 
 TEST_P(DiskWrites, AreSmallInAProcessThatLocksItsMemory) {

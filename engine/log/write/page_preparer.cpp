@@ -25,6 +25,8 @@ PagePreparer::PagePreparer(const pool::Pool& pool)
 }
 
 void PagePreparer::prepare(const std::byte* from, size_t length, medium::Writes writes) {
+    if (writes == medium::Writes::partial_pages && writes_.has_one_frame_per_sync())
+        writes = medium::Writes::partial_pages_by_calls;
     if (cache_) cache_->prepare(from, length, writes);
     if (mirror_cache_) mirror_cache_->prepare(in_mirror(from), length, writes);
 }
