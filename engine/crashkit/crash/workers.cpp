@@ -17,6 +17,7 @@
 #include "crashkit/crash/desk.hpp"
 #include "crashkit/crash/events.hpp"
 #include "crashkit/crash/fields.hpp"
+#include "crashkit/crash/suspensions.hpp"
 #include "crashkit/crash/worker.hpp"
 #include "crashkit/explain/text.hpp"
 
@@ -201,9 +202,9 @@ std::chrono::milliseconds Workers::recovery_time_max() const {
 // Whatever begins on behalf of the request has that time.
 bool Workers::wait_for_reply(std::chrono::milliseconds time_max) {
     constexpr std::chrono::milliseconds kPolledEvery(100);
+    Suspensions suspensions;
     while (!wait_while(kRequest, std::min(time_max, kPolledEvery)))
-        if (std::chrono::steady_clock::now() >= desk_->begun.load() + time_max || !goes_on_())
-            return false;
+        if (suspensions.now() >= desk_->begun.load() + time_max || !goes_on_()) return false;
     return true;
 }
 

@@ -1,10 +1,12 @@
 """cinnabar crash run: recovery commands that end badly, and power failures inside of them."""
 import json
 import os
+import signal
 import subprocess
+import time
 import unittest
 
-from crash_run import CrashRun, LEDGER, OK, REDO, USAGE, VIOLATION
+from crash_run import CrashRun, LEDGER, OK, PROGRAM, REDO, USAGE, VIOLATION
 
 
 class Recovery(CrashRun):
@@ -25,6 +27,22 @@ class Recovery(CrashRun):
         done = self.run_crash(VIOLATION, [LEDGER, "write", self.file, "right"], "exit 255; true")
         self.assertNotIn("signal", done.stdout)
         self.assertIn("without any output", self.ledger(VIOLATION, "right", "silent").stdout)
+
+    def test_a_pause_of_the_whole_job_is_no_hang(self):
+        third, resumed = self.images + "/third", self.images + "/resumed"
+        command = (f"[ ! -e {third}.2 ] || until [ -e {resumed} ]; do : > {third}; sleep .05; done;"
+                   f"[ ! -e {third}.1 ] || : > {third}.2; : > {third}.1; {LEDGER} check right")
+        with subprocess.Popen([PROGRAM, "crash", "run", "--file", self.file, "--image-dir",
+                               self.images, "--recover-cmd", command, "--images", "2",
+                               "--milliseconds", "6000", "--", LEDGER, "write", self.file, "right"],
+                              stdout=subprocess.DEVNULL, start_new_session=True) as job:
+            self.wait_until(lambda: os.path.exists(third))
+            os.killpg(job.pid, signal.SIGSTOP)
+            time.sleep(6.5)
+            os.killpg(job.pid, signal.SIGCONT)
+            time.sleep(0.3)
+            os.mkdir(resumed)
+        self.assertEqual(job.returncode, OK)
 
     def test_recovery_that_leaves_something_behind(self):
         """It has ended, though its output is open still; what it said counts."""

@@ -11,6 +11,7 @@
 #include <cstring>
 #include <filesystem>
 
+#include "crashkit/crash/suspensions.hpp"
 #include "harness/progress.hpp"
 #include "interruption.hpp"
 #include "leftover_processes.hpp"
@@ -90,7 +91,8 @@ class RecordingProgress {
 std::string wait_for(pid_t first, const LeftoverProcesses& processes, const Recorded& program) {
     using Clock = std::chrono::steady_clock;
     constexpr std::chrono::seconds kSilence(5);
-    const auto end = Clock::now() + program.time_max;
+    crash::Suspensions suspensions;
+    const auto end = suspensions.now() + program.time_max;
     std::optional<Clock::time_point> told_at;
     // A recovery still runs after a signal that has ended the workload.
     const int earlier_signals = program.waits_for_descendants ? 0 : Interruption::signals_so_far();
@@ -113,7 +115,7 @@ std::string wait_for(pid_t first, const LeftoverProcesses& processes, const Reco
             told_at = Clock::time_point::max();
             say("the workload's main process has exited; waiting for its child processes");
         }
-        if (Clock::now() >= end)
+        if (suspensions.now() >= end)
             return (has_first_ended ? "the workload's child processes" : "the workload") +
                    std::string(" did not finish within ") +
                    std::to_string(program.time_max.count() / 1000) + " s (--workload-seconds)" +

@@ -9,15 +9,14 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <array>
 #include <cstdio>
 #include <cstdlib>
 #include <deque>
 #include <map>
 #include <set>
-#include <utility>
 
+#include "crashkit/crash/suspensions.hpp"
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/paths.hpp"
 #include "crashkit/directory/record/injection.hpp"
@@ -33,8 +32,6 @@ using TraceClock = std::chrono::steady_clock;
 constexpr int kPollMilliseconds = 50;
 constexpr std::chrono::seconds kKillPatience(5);
 constexpr std::chrono::milliseconds kPostponement(2000);
-// A longer turn of the loop means that the tester was suspended. The job was probably too.
-constexpr TraceClock::duration kTurnMax = std::chrono::milliseconds(500);
 constexpr long kTraceOptions = PTRACE_O_TRACESECCOMP | PTRACE_O_TRACESYSGOOD | PTRACE_O_TRACEFORK |
                                PTRACE_O_TRACEVFORK | PTRACE_O_TRACECLONE | PTRACE_O_TRACEEXEC |
                                PTRACE_O_EXITKILL;
@@ -96,8 +93,9 @@ class Session {
     }
 
     Ending wait() {
-        TraceClock::duration used{0};
-        for (auto counted_until = TraceClock::now();;) {
+        Suspensions suspensions;
+        const auto begin = suspensions.now();
+        for (;;) {
             int status = 0;
             const pid_t thread = ::waitpid(-1, &status, WNOHANG | __WALL);
             if (thread < 0) return finish(ending_.value_or(Ending()));
@@ -106,8 +104,7 @@ class Session {
             if (is_killed_) return finish({Ending::Kind::killed, 0});
             if (ending_ && !job_.waits_for_descendants) return finish(*ending_);
             if (!job_.goes_on()) return finish({Ending::Kind::stopped, 0});
-            const auto now = TraceClock::now();
-            used += std::min(now - std::exchange(counted_until, now), kTurnMax);
+            const auto used = suspensions.now() - begin;
             if (std::chrono::duration_cast<std::chrono::milliseconds>(used) > job_.time_max)
                 return finish(
                     {Ending::Kind::timed_out, 0, job_.waits_for_descendants ? names() : ""});
