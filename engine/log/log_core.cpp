@@ -273,6 +273,8 @@ Result<void> LogCore::close() {
     if (grower_) grower_->stop();
     if (forcer_) forcer_->stop();
     auto done = engine_->close();
+    // The force of a close frame may have been followed by a sync for spare segments.
+    if (done && pool_) done = writer().healthy();
     if (!done && pool_) pool_->note_failed_sync();
     auto unmapped = unmap();
     return done ? unmapped : done;

@@ -131,6 +131,7 @@ class Search::Run {
         if (syncs_++ != options_.failing_sync) return;
         pool_.medium().fail_next_sync();
         has_failed_ = true;
+        failed_sync_ = name_of(site);
         search_.coverage_.failed_syncs.insert(site);
     }
 
@@ -158,7 +159,10 @@ class Search::Run {
             require(!store.groups(), "a read shows batches that a failed sync may have lost");
         }
         pool_.run_requested_forces();
-        require(store.close().has_value() != has_failed_, "close() has the wrong result");
+        const Result<void> closed = store.close();
+        require(closed.has_value() != has_failed_,
+                closed ? "close() has succeeded after the failure of " + failed_sync_
+                       : "close() has failed: " + closed.error().message);
         require(std::ranges::count(completions_, 1) == std::ssize(completions_),
                 "a completion was not called exactly once");
     }
@@ -215,6 +219,7 @@ class Search::Run {
     uint64_t batches_ = 0;
     uint64_t syncs_ = 0;
     bool has_failed_ = false;
+    std::string failed_sync_;
     std::optional<LogObserver> observer_;
     std::vector<CrashPoint> points_;
 };

@@ -178,6 +178,28 @@ TEST(RaftFailingSync, LosesNoAcknowledgedBatch) {
     EXPECT_TRUE(is_covered());
 }
 
+// The force of the close frame may be followed by a sync that prepares spare segments.
+TEST(RaftFailingSync, AfterTheCloseFrameFailsTheClose) {
+    Search search(options_for(Domain::page, 4096));
+    std::vector<CrashPoint> before = search.run({});
+    for (int round = 0; round < 2000; ++round) {
+        const RunOptions options{search.random(), 5};
+        search.restart_after_kill(before.back());
+        std::vector<CrashPoint> points = search.run(options);
+        if (!points[points.size() - 2].where.starts_with("header_")) {
+            before = std::move(points);
+            continue;
+        }
+        // Each run checks the result of its close.
+        for (uint64_t failing = 0; failing < points.size(); ++failing) {
+            search.restart_after_kill(before.back());
+            search.run({options.seed, options.batches, failing});
+        }
+        return;
+    }
+    FAIL() << "no close has prepared a segment";
+}
+
 struct MutantCase {
     const char* name;
     Mutant mutant;
