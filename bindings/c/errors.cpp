@@ -63,7 +63,7 @@ int32_t note_error(const Error& error) noexcept {
 }
 
 int32_t note_error() noexcept try { throw; } catch (const Error& error) {
-    if (last_error.meets_close && error.code == Errc::not_found)
+    if (last_error.meets_close && (error.code == Errc::not_found || error.code == Errc::ended))
         return note(CNB_E_CLOSED, "the handle was closed during the call");
     return note_error(error);
 } catch (const std::bad_alloc&) {
