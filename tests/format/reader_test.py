@@ -15,7 +15,7 @@ from catalogue import (COPY_B, CORRUPT, LAST_STREAM_AT, LAST_STREAM_KEY, LINE, M
                        MEDIUM_AT, ROW_BYTES, SERVICE_ROWS_AT, STREAM_ROWS_AT, TRUNCATED,
                        UNSUPPORTED, read_register, u32, u64)
 from crc32c import crc
-from segments import SEGMENT_MAGIC
+from segments import FRAMES_AT, SEGMENT_MAGIC
 
 # FORMAT.md, section 2.2.
 POOL_ID = bytes(range(16))
@@ -230,6 +230,21 @@ class Tables(OnePool):
             done = subprocess.run([os.environ["CINNABAR_PROGRAM"], "dump", self.path, "--stream",
                                    read["name"]], capture_output=True)
             self.assertEqual((done.returncode, done.stdout), (reader.EXIT_CORRUPT, b""))
+
+    def test_corruption_in_a_full_last_segment_that_is_released(self):
+        """The log then ends below its mark. The segment is still checked up to that end."""
+        stream = self.pool.streams[0]
+        last, *later = stream.kept
+        (_, first), (_, second), *_ = craft.records(stream)
+        patches = [(one.at + FRAMES_AT, bytes(self.pool.span)) for one in later]
+        patches += craft.stream_line(self.pool, stream, 0, 0)
+        patches += [(self.catalogue + MARKS_AT + LINE * one.row,
+                     self.register(MARK_KEY + one.row, last.base + self.pool.span))
+                    for one in self.services_of(0)]
+        self.assertEqual(self.both(self.patched(*patches))["damage"], [])
+        patches += [craft.gap(self.pool, last, first), *craft.torn(second)]
+        self.assertEqual([one[1:3] for one in self.both(self.patched(*patches))["damage"]],
+                         [["corrupt_unwritten", second.lsn], ["gap", first.lsn]])
 
     def test_all_marks_of_a_stream_lost(self):
         """What is there is given out, from the oldest segment on."""

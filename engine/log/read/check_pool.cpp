@@ -140,7 +140,9 @@ Result<std::vector<Damage>> check_pool(const CheckedPool& pool, const BulkRunner
     std::vector<CheckedSegment> segments;
     for (ReadableStream* const stream : pool.streams) {
         const uint64_t mark = stream->low_water(), end = stream->published();
-        const format::LsnRange ordinals = retained_ordinals(mark, end, stream->span());
+        // Corruption in a full last segment can end the log below a mark at that segment's end.
+        const format::LsnRange ordinals =
+            retained_ordinals(mark > end ? mark - 1 : mark, end, stream->span());
         for (uint64_t ordinal = ordinals.begin; ordinal < ordinals.end; ++ordinal)
             segments.push_back({stream, ordinal * stream->span(), end, stream->known_durable()});
     }
