@@ -4,6 +4,7 @@
 
 #include "base/memory_shortage.hpp"
 #include "node/errors.hpp"
+#include "node/log/state_stream.hpp"
 #include "node/operator/operations.hpp"
 
 namespace cinnabar::node {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "crashkit/directory/paths.hpp"
 #include "crashkit/directory/search/endings.hpp"
 #include "crashkit/explain/violation.hpp"
 
