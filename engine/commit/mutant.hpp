@@ -64,7 +64,5 @@ constexpr bool mutant(Mutant) {
     return false;
 }
 #endif
-// The same for code outside this module, which is compiled only once.
-bool linked_mutant(Mutant which);
 
 }  // namespace cinnabar::commit

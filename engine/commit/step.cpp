@@ -4,10 +4,6 @@
 
 namespace cinnabar::commit {
 
-bool linked_mutant(Mutant which) {
-    return mutant(which);
-}
-
 bool Options::may_miss(const NodeLife& life) const {
     return life.node == self.node && life.incarnation <= restored &&
            !mutant(Mutant::copy_is_believed);
