@@ -8,7 +8,7 @@ add_library(cinnabar_postgres STATIC
     server_error.cpp session.cpp session_pool.cpp statement.cpp)
 add_library(cinnabar::postgres ALIAS cinnabar_postgres)
 set_target_properties(cinnabar_postgres PROPERTIES EXPORT_NAME postgres
-                      POSITION_INDEPENDENT_CODE ON UNITY_BUILD_BATCH_SIZE 0)
+                      POSITION_INDEPENDENT_CODE ON)
 target_include_directories(cinnabar_postgres
     PUBLIC $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include>
     PRIVATE .. ${cinnabar_SOURCE_DIR}/engine)

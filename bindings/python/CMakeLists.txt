@@ -11,9 +11,6 @@ Python_add_library(cinnabar_python MODULE WITH_SOABI
     native/reentry.cpp native/rpc.cpp native/signals.cpp native/state.cpp)
 set_target_properties(cinnabar_python PROPERTIES OUTPUT_NAME _native
     CXX_VISIBILITY_PRESET hidden LIBRARY_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/cinnabar_log)
-if(NOT DEFINED CMAKE_UNITY_BUILD)    # Each translation unit compiles pybind11 again.
-    set_target_properties(cinnabar_python PROPERTIES UNITY_BUILD ON)
-endif()
 target_link_libraries(cinnabar_python PRIVATE cinnabar_c_static pybind11::headers cinnabar_flags)
 target_include_directories(cinnabar_python PRIVATE ${cinnabar_SOURCE_DIR}/engine)
 if(TARGET cinnabar_crash_directory)

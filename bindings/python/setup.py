@@ -24,7 +24,6 @@ class BuildWithCMake(build_ext):
             sys.exit("Install these Debian packages or their equivalents: " + " ".join(missing))
         self.cmake("-S", SOURCE, "-B", self.build_temp, "-G", "Ninja",
                    "-DCMAKE_BUILD_TYPE=Release", "-DCMAKE_CXX_FLAGS_RELEASE=-O2 -DNDEBUG",
-                   "-DCMAKE_UNITY_BUILD=ON", "-DCMAKE_UNITY_BUILD_BATCH_SIZE=0",
                    f"-DPython_EXECUTABLE={sys.executable}",
                    *(f"-DCINNABAR_{part}={value}" for value in PARTS for part in PARTS[value]),
                    *shlex.split(os.environ.get("CMAKE_ARGS", "")))

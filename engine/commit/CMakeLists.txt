@@ -7,5 +7,4 @@ cinnabar_room(commit
 
 # A step calls many small functions of a transaction's parts. The compiler inlines them only within
 # one translation unit, and only if it may assume that no shared library replaces them.
-set_target_properties(cinnabar_commit PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
 target_compile_options(cinnabar_commit PRIVATE -fno-semantic-interposition)

@@ -6,7 +6,7 @@ endif()
 
 function(ipc_objects NAME)
     add_library(${NAME} OBJECT ${ARGN})
-    set_target_properties(${NAME} PROPERTIES POSITION_INDEPENDENT_CODE ON UNITY_BUILD_BATCH_SIZE 0)
+    set_target_properties(${NAME} PROPERTIES POSITION_INDEPENDENT_CODE ON)
     cinnabar_tune_for_commits(${NAME})
     target_include_directories(${NAME} PRIVATE ${cinnabar_SOURCE_DIR}/engine include)
     target_link_libraries(${NAME} PRIVATE cinnabar::node cinnabar_flags cinnabar_rpc_proto)

@@ -59,7 +59,6 @@ class Page(unittest.TestCase):
             PLAIN + "tests/release/exchange_pools build/tools/cli/cinnabar/cinnabar pools\n"
             "build/tools/cli/cinnabar/cinnabar bench force --quick --record-bytes 256\n",
             PKG_CONFIG_EXECUTABLE=finder, CINNABAR_CHART_JS="OFF", CMAKE_BUILD_TYPE="None",
-            CMAKE_UNITY_BUILD="ON", CMAKE_UNITY_BUILD_BATCH_SIZE=0,
             **{f"CMAKE_DISABLE_FIND_PACKAGE_{name}": "ON"
                for name in ("Python", "Python3", "GTest", "benchmark", "rapidcheck")})
         left_out = said.partition("Left out")[2].partition("\n--")[0]

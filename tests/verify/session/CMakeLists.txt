@@ -9,8 +9,7 @@ add_library(session_mutants OBJECT ${core})
 target_compile_definitions(session_mutants PUBLIC CINNABAR_SESSION_MUTANTS)
 target_include_directories(session_mutants PRIVATE ${cinnabar_SOURCE_DIR}/engine)
 target_link_libraries(session_mutants PRIVATE cinnabar::node cinnabar_flags cinnabar_rpc_proto)
-set_target_properties(session_mutants PROPERTIES EXPORT_COMPILE_COMMANDS OFF
-                      UNITY_BUILD_BATCH_SIZE 0)
+set_target_properties(session_mutants PROPERTIES EXPORT_COMPILE_COMMANDS OFF)
 
 cinnabar_test(session SOURCES handshake_test.cpp session_network.cpp simulated_link.cpp
                               simulated_node.cpp simulation_test.cpp

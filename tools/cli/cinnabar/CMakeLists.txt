@@ -11,8 +11,6 @@ add_library(cinnabar_tool STATIC
     program.cpp
     $<$<TARGET_EXISTS:cinnabar_bench_force>:results.cpp>
     $<$<TARGET_EXISTS:cinnabar_bench_force>:verb_bench.cpp>)
-# Each translation unit compiles most of CLI11 again.
-set_target_properties(cinnabar_tool PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
 if(CINNABAR_PROGRAM_ALONE)    # Outside the job pool of tools/try, this longest unit starts first.
     set_property(TARGET cinnabar_tool PROPERTY JOB_POOL_COMPILE)
 endif()
