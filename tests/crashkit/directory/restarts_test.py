@@ -1,6 +1,7 @@
 """cinnabar crash run --dir restarts a workload without a reboot."""
 import os
 import resource
+import shutil
 import signal
 import subprocess
 import time
@@ -36,6 +37,22 @@ DYING = """
         signal.signal(signal.SIGSEGV, lambda *_: None)
         os.kill(os.getpid(), signal.SIGSEGV)
         os.abort()
+    if "stack" in sys.argv:
+        libc["__stack_chk_fail"]()
+    if "perror" in sys.argv:
+        libc.perror(b"malloc()")
+        os.abort()
+"""
+
+PANICKING = """
+    package main
+    import "os"
+    var missing *int
+    func main() {
+        if os.Args[1] == "recovers" { defer func() { recover(); os.Exit(2) }() }
+        if os.Args[1] == "deliberate" { panic("the sync has failed") }
+        *missing = 1
+    }
 """
 
 
@@ -121,8 +138,32 @@ class Restarts(DirectoryRun):
         self.assertRegex(self.crash(VIOLATION, workload % "heap", "ls", "--fail", "sync"),
                          "violation .*Aborted in python")
         self.crash(OK, workload % "recovers", "ls", "--fail", "sync")
+        self.crash(OK, workload % "perror", "ls", "--fail", "sync")
+
+    def test_corrupt_memory_is_a_violation_in_the_first_run_and_in_a_recovery(self):
+        resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+        self.write("die.py", DYING)
+        die = f"{PYTHON} die.py %s 2>/dev/null | cat"
+        for place in ("heap", "stack"):
+            self.assertIn("(corrupt heap or stack)",
+                          self.crash(VIOLATION, f"{die % place}; touch db/{place}", "ls"))
+        self.assertIn("a process of the recovery died: Aborted", self.crash(
+            VIOLATION, "touch db/new", f"""f() {{ [ -e "$1/new" ] || {die % 'heap'}; }}; f"""))
         self.assertIn("has ended well, but a process of it died: Aborted",
-                      self.crash(OK, f"{PYTHON} die.py heap | cat; touch db/new", "ls"))
+                      self.crash(OK, f"{die % 'perror'}; touch db/last", "ls"))
+
+    @unittest.skipUnless(shutil.which("go"), "Go is not installed")
+    def test_a_go_panic_is_a_violation_only_after_a_memory_fault(self):
+        self.write("store.go", PANICKING)
+        self.shell('GOCACHE="$PWD/cache" GOPATH="$PWD/go" go build store.go')
+        workload = "echo > db/log; sync db/log || ./store %s"
+        for way in ("nil", "nil 2>/dev/null"):
+            self.assertIn("died: Segmentation fault in store",
+                          self.crash(VIOLATION, workload % way, "ls", "--fail", "sync"))
+        for way in ("deliberate", "recovers"):
+            self.crash(OK, workload % way, "ls", "--fail", "sync")
+        self.assertIn("a process of the recovery died: Segmentation fault in store", self.crash(
+            VIOLATION, "touch db/new", """f() { [ -e "$1/new" ] || ./store nil; }; f"""))
 
     def test_a_program_in_the_background_that_does_not_start_again(self):
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))

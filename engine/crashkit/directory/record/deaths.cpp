@@ -40,11 +40,12 @@ uint64_t instruction_address_of(pid_t thread) {
 }  // namespace
 
 bool Death::is_fault() const {
-    return is_fault_signal(signal);
+    return is_fault_signal(signal) || has_corrupt_memory;
 }
 
 std::string Death::text() const {
-    return ::strsignal(signal) + (program.empty() ? "" : " in " + printable(program));
+    return ::strsignal(signal) + (program.empty() ? "" : " in " + printable(program)) +
+           (has_corrupt_memory ? " (corrupt heap or stack)" : "");
 }
 
 std::string program_of(pid_t thread) {
@@ -59,6 +60,12 @@ void Deaths::before_signal(pid_t thread, int signal) {
     if (!is_fault_signal(signal)) return before_exit(thread);
     signalled.fault = signal;
     signalled.fault_addresses.insert(instruction_address_of(thread));
+}
+
+void Deaths::before_call(const FileCall& call, std::span<const uint64_t, 6> arguments) {
+    if (call.verb == Verb::exit) return before_exit(call.thread);
+    if (const auto signal = messages_.signal_announced_by(call, arguments))
+        announced_.emplace(call.thread, Death{*signal, program_of(call.thread), signal == SIGABRT});
 }
 
 // Many servers print a backtrace in the handler of a fault, and then abort or exit. A signal is
@@ -77,6 +84,8 @@ void Deaths::before_exit(pid_t thread) {
 void Deaths::thread_ended(pid_t thread, int status) {
     Death death{WIFSIGNALED(status) ? WTERMSIG(status) : 0};
     const auto entry = signalled_.extract(thread);
+    if (const auto announced = announced_.extract(thread); announced && status != 0)
+        return add(announced.mapped());
     const Signalled signalled = entry ? entry.mapped() : Signalled();
     const bool is_of_fault = signalled.ends_in_handler && status != 0;
     if (is_of_fault) death.signal = signalled.fault;
@@ -86,6 +95,10 @@ void Deaths::thread_ended(pid_t thread, int status) {
         return;
     }
     death.program = signalled.program;
+    add(death);
+}
+
+void Deaths::add(const Death& death) {
     if (std::ranges::count(received_, death) == 0) received_.push_back(death);
 }
 

@@ -6,16 +6,21 @@
 #include <cstdint>
 #include <map>
 #include <set>
+#include <span>
 #include <string>
 #include <vector>
+
+#include "crashkit/directory/record/fault_messages.hpp"
+#include "crashkit/directory/record/file_call.hpp"
 
 namespace cinnabar::crash::directory {
 
 struct Death {
     int signal = 0;
     std::string program = {};
+    bool has_corrupt_memory = false;  // The C library has found that, and has aborted.
 
-    // Unlike an abort or a trap, a fault such as SIGSEGV is never a way to stop on purpose.
+    // Unlike the program's own abort or trap, a fault is never a way to stop on purpose.
     bool is_fault() const;
     std::string text() const;  // "Segmentation fault in server"
 
@@ -30,7 +35,7 @@ class Deaths {
   public:
     // In both cases the thread is stopped.
     void before_signal(pid_t thread, int signal);
-    void before_exit(pid_t thread);
+    void before_call(const FileCall& call, std::span<const uint64_t, 6> arguments);
     // `status` is that of waitpid.
     void thread_ended(pid_t thread, int status);
 
@@ -46,7 +51,12 @@ class Deaths {
         bool ends_in_handler = false;
     };
 
+    void before_exit(pid_t thread);
+    void add(const Death& death);
+
     std::map<pid_t, Signalled> signalled_;
+    FaultMessages messages_;
+    std::map<pid_t, Death> announced_;  // The thread has printed such a message.
     std::vector<Death> received_;
     Death other_;  // It is of a thread that was not seen to receive its signal.
 };

@@ -229,7 +229,7 @@ class Session {
         if (!info) return;
         auto call = decode(thread, info->seccomp.ret_data, info->seccomp.args, job_.watched);
         if (!call) return go_on(thread);
-        if (call->verb == Verb::exit) deaths_.before_exit(thread);
+        deaths_.before_call(*call, info->seccomp.args);
         read_output();
         if ((call->verb == Verb::write || call->verb == Verb::send) &&
             os::is_same_file(call->status, output_status_)) {

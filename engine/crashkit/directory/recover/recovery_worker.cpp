@@ -17,7 +17,7 @@ void each_field(ImageChanges::Range& value, auto& each) {
     each(value.inode, value.offset, value.length);
 }
 void each_field(Death& value, auto& each) {
-    each(value.signal, value.program);
+    each(value.signal, value.program, value.has_corrupt_memory);
 }
 void each_field(Recovered& value, auto& each) {
     each(value.ending.kind, value.ending.number, value.said, value.changes.ranges,

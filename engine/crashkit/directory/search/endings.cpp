@@ -1,8 +1,6 @@
 #include "crashkit/directory/search/endings.hpp"
 
 #include <algorithm>
-#include <array>
-#include <csignal>
 
 #include "crashkit/directory/paths.hpp"
 #include "crashkit/directory/search/causes.hpp"
@@ -32,35 +30,11 @@ Violation fault_in(const std::string& run, const std::string& death,
     return violation_in(run, ViolationKind::crashed, with_words(what, last_words), what);
 }
 
-// These begin the messages with which glibc aborts.
-bool reports_corruption(const std::string& last_words) {
-    constexpr std::array kMessages = {"free(): ",
-                                      "malloc(): ",
-                                      "realloc(): ",
-                                      "malloc_consolidate(): ",
-                                      "munmap_chunk(): ",
-                                      "mremap_chunk(): ",
-                                      "double free or corruption",
-                                      "corrupted size vs. prev_size",
-                                      "corrupted double-linked list",
-                                      "*** stack smashing detected",
-                                      "*** buffer overflow detected"};
-    const std::string lines = "\n" + last_words;
-    return std::ranges::any_of(kMessages, [&](const char* message) {
-        return lines.find(std::string("\n") + message) != lines.npos;
-    });
-}
-
-bool counts_as_fault(const Death& death, const std::string& last_words) {
-    return death.is_fault() || (death.signal == SIGABRT && reports_corruption(last_words));
-}
-
 std::vector<Violation> faults_in(const std::string& run, const Ending& ending,
                                  const std::string& last_words) {
     std::vector<Violation> all;
     for (const Death& death : ending.deaths)
-        if (counts_as_fault(death, last_words))
-            all.push_back(fault_in(run, death.text(), last_words));
+        if (death.is_fault()) all.push_back(fault_in(run, death.text(), last_words));
     return all;
 }
 
@@ -90,15 +64,12 @@ std::optional<Violation> failure_of_restart(const WorkloadRun& run, const Subjec
                                             std::span<const Death> usual) {
     const Restart& restart = run.restart.value();
     const Ending& ending = restart.ending;
-    const auto is_fault = [&](const Death& one) {
-        return counts_as_fault(one, restart.last_words);
-    };
     const bool ends_in_fault = std::ranges::any_of(
-        ending.deaths, [&](const Death& one) { return is_fault(one) && ending.shows(one); });
+        ending.deaths, [&](const Death& one) { return one.is_fault() && ending.shows(one); });
     if (const std::string end = text_of_ending(ending, time_max); !end.empty() && !ends_in_fault)
         return failed_restart(restart, end);
     for (const Death& death : ending.deaths)
-        if (!is_fault(death) && std::ranges::count(usual, death) == 0)
+        if (!death.is_fault() && std::ranges::count(usual, death) == 0)
             return failed_restart(restart, "a process of the workload died: " + death.text());
     if (ends_in_fault) return std::nullopt;
     Report said;

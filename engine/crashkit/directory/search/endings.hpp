@@ -16,7 +16,6 @@ namespace cinnabar::crash::directory {
 
 // `death` is as Death::text() gives it.
 Violation fault_of_workload(const std::string& death);
-// An abort counts as a fault if the C library has found the heap or the stack corrupt.
 std::vector<Violation> faults_of_run(const WorkloadRun& run);
 std::vector<Violation> faults_of_restart(const Restart& restart);
 // The run has a restart, which had that much time. Returns nothing if it has succeeded, or has only
