@@ -76,6 +76,7 @@ class Appending final : public Workload {
         }
         if (features_.backs_up && number % 8 == 7) {
             must(back_up(kPool, kArchive));
+            if (progress().backed_up == 0) progress().before_base = number + 1 - unreleased_.size();
             progress().backed_up = number + 1;
         }
         // Lazy records are pending here, and every other growth adds no segment.
@@ -89,8 +90,9 @@ class Appending final : public Workload {
     static constexpr uint32_t kKept = 8;  // A release keeps so many records.
     static constexpr size_t kInFlightMax = 6;
 
-    // Returns the number of steps that the stream holds.
-    uint64_t verify_records(const Stream& stream, std::deque<Lsn>& unreleased) const {
+    // Returns the number of steps that the stream holds. It may lack those before `first_needed`.
+    uint64_t verify_records(const Stream& stream, std::deque<Lsn>& unreleased,
+                            uint64_t first_needed = 0) const {
         Reader reader = must(stream.read(must(stream.oldest())));
         uint64_t first = 0;
         uint64_t count = 0;
@@ -102,7 +104,7 @@ class Appending final : public Workload {
             if (record->lsn >= stream.low_water()) unreleased.push_back(record->lsn);
         }
         const bool may_be_released = features_.releases && !features_.archives && count >= kKept;
-        if (first > 0 && !may_be_released)
+        if (first > first_needed && !may_be_released)
             throw Wrong("the records before " + std::to_string(first) + " are missing");
         return first + count;
     }
@@ -115,7 +117,9 @@ class Appending final : public Workload {
         must(restore_point(kArchive, kRestored, {.with_released = true}));
         std::deque<Lsn> unreleased;
         Log restored = must(Log::open(kRestored));
-        const uint64_t steps = verify_records(must(restored.stream(kStream)), unreleased);
+        // Records that were released before the base are only in the archive, which open() checks.
+        const uint64_t steps =
+            verify_records(must(restored.stream(kStream)), unreleased, progress().before_base);
         if (steps < progress().backed_up)
             throw Wrong("the backup holds " + std::to_string(steps) + " of " +
                         std::to_string(progress().backed_up) + " steps");

@@ -19,6 +19,7 @@ struct Progress {
     std::atomic<uint64_t> begun = 0;         // The number of steps that may have had an effect.
     std::atomic<uint64_t> acknowledged = 0;  // The number of steps that must survive.
     std::atomic<uint64_t> backed_up = 0;     // The number of steps that the backup must hold.
+    std::atomic<uint64_t> before_base = 0;   // So many were released before the first backup.
     std::atomic<uint32_t> incarnation = 0;   // The highest one that was handed out.
 
     void acknowledge(uint64_t steps) {
