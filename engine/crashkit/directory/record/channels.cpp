@@ -1,5 +1,6 @@
 #include "crashkit/directory/record/channels.hpp"
 
+#include <linux/major.h>
 #include <linux/netlink.h>
 #include <linux/rtnetlink.h>
 #include <linux/sock_diag.h>
@@ -7,6 +8,7 @@
 #include <netinet/in.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
+#include <sys/sysmacros.h>
 
 #include <fstream>
 
@@ -29,6 +31,18 @@ std::optional<uint64_t> eventfd_number(pid_t process, int descriptor) {
     for (std::string line; std::getline(facts, line);)
         if (line.starts_with(kKey)) return std::stoull(line.substr(kKey.size()));
     return std::nullopt;
+}
+
+// TIOCGDEV gives the same device for both sides of a pseudoterminal, and for /dev/tty.
+Channels::Ends ends_of_terminal(pid_t process, int descriptor, dev_t device) {
+    unsigned terminal = 0;
+    if ((major(device) != TTYAUX_MAJOR && major(device) != UNIX98_PTY_SLAVE_MAJOR) ||
+        ::ioctl(copy_of(process, descriptor).get(), TIOCGDEV, &terminal) != 0)
+        return {};
+    const Channel input{Channel::Kind::terminal, terminal, 0};
+    const Channel output{Channel::Kind::terminal, terminal, 1};
+    const bool is_master = device == makedev(TTYAUX_MAJOR, 2);  // /dev/ptmx
+    return is_master ? Channels::Ends{output, input} : Channels::Ends{input, output};
 }
 
 int option_of(int socket, int name) {
@@ -55,6 +69,7 @@ Channels::Ends Channels::of(pid_t process, int descriptor, const struct stat& st
         const Channel both{Channel::Kind::eventfd, 0, *number};
         return {both, both};
     }
+    if (S_ISCHR(status.st_mode)) return ends_of_terminal(process, descriptor, status.st_rdev);
     if (!S_ISSOCK(status.st_mode)) return {};
     Ends& ends = connections_[status.st_ino];
     if (!ends.outgoing) ends = inspect_socket(process, descriptor, status.st_ino);

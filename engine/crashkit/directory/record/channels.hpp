@@ -15,11 +15,11 @@ namespace cinnabar::crash::directory {
 // One direction of a connection. All datagram sockets count as one channel, and so do all sockets
 // that the system does not let the tracer inspect.
 struct Channel {
-    enum class Kind : uint8_t { file, eventfd, pipe, unix_stream, tcp, other_sockets };
+    enum class Kind : uint8_t { file, eventfd, pipe, terminal, unix_stream, tcp, other_sockets };
 
     Kind kind = Kind::file;
     uint64_t first = 0;   // the device, or the port of the sender
-    uint64_t second = 0;  // the inode, or the port of the receiver
+    uint64_t second = 0;  // the inode, a terminal's direction, or the port of the receiver
 
     bool is_socket() const { return kind >= Kind::unix_stream; }
     friend bool operator<(const Channel& one, const Channel& other) {
@@ -37,7 +37,7 @@ class Channels {
 
     Channels();
 
-    // `status` is that of the descriptor. A device has no channels.
+    // `status` is that of the descriptor. Of the devices, only terminals have channels.
     Ends of(pid_t process, int descriptor, const struct stat& status);
 
     // The socket_name() to which the socket is bound. It is empty if that is unknown.

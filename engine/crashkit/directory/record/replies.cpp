@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <csignal>
 #include <utility>
 
 #include "crashkit/directory/paths.hpp"
@@ -171,7 +172,9 @@ void Replies::end(const FileCall& call, std::optional<int64_t> result) {
             return learn(process, clients_of(rendezvous_of(call.status.value()).value_or("")));
         case Verb::reap: return reap(process, call, *result);
         case Verb::receive:
-            if (*result >= 0 || *result == -ECONNRESET) receive(process, call, *result);
+            // A pseudoterminal reports the end of its stream with EIO.
+            if (*result >= 0 || *result == -ECONNRESET || *result == -EIO)
+                receive(process, call, *result);
             return;
         default: return end_send(process, call, *result);
     }
@@ -258,12 +261,15 @@ void Replies::learn(Process& process, const std::string& rendezvous) {
 void Replies::signal(Process& process, const FileCall& call) {
     const auto target = static_cast<pid_t>(call.offset);
     note_signal();
-    const uint64_t calls = clock_of(process).calls;
+    const Clock clock = clock_of(process);
     if (const auto known = processes_.find(target); known != processes_.end()) {
-        advance(known->second, {calls});
+        // The other signals control a process, and are no replies.
+        const auto number = static_cast<int>(call.flags);
+        const bool is_message = number == SIGUSR1 || number == SIGUSR2 || number >= SIGRTMIN;
+        advance(known->second, is_message && target != process.number ? clock : Clock{clock.calls});
         known->second.stage = Stage::signalled;
     } else {
-        floor_ = std::max(floor_, calls);
+        floor_ = std::max(floor_, clock.calls);
     }
 }
 
