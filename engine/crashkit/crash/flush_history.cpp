@@ -11,8 +11,13 @@ void FlushHistory::add(const sim::PendingLines& pending, uint64_t offset, uint64
         std::vector<Flush>& flushes = by_line_[at->first];
         const uint64_t oldest = at->second.units.front().sequence;
         std::erase_if(flushes, [&](const Flush& flush) { return flush.sequence <= oldest; });
-        flushes.push_back({sequence, place});
+        flushes.push_back({sequence, place, acknowledgements_});
     }
+}
+
+void FlushHistory::note_acknowledgement(uint64_t sequence) {
+    ++acknowledgements_;
+    acknowledged_stores_ = sequence;
 }
 
 std::string FlushHistory::what_is_missing(const explain::Finding& finding,
@@ -27,9 +32,13 @@ std::string FlushHistory::what_is_missing(const explain::Finding& finding,
     if (unit != units.end() && unit->kind == sim::Unit::Kind::non_temporal)
         return "a fence is missing after the " + lost->where;
     if (const auto flushes = by_line_.find(lost->line); flushes != by_line_.end())
-        for (const Flush& flush : flushes->second)
-            if (lost->sequence < flush.sequence && flush.sequence <= deadline)
-                return "a fence is missing after the " + name(flush.place);
+        for (const Flush& flush : flushes->second) {
+            if (flush.sequence <= lost->sequence || deadline < flush.sequence) continue;
+            if (!survivor && lost->sequence < acknowledged_stores_ &&
+                flush.acknowledgements == acknowledgements_)
+                return "the acknowledgement comes before the " + name(flush.place);
+            return "a fence is missing after the " + name(flush.place);
+        }
     return "a flush is missing after the " + lost->where;
 }
 

@@ -109,6 +109,7 @@ void MappedModel::print(std::string_view bytes) {
     constexpr size_t kShownMax = 400;
     printed_ += bytes.size();
     ++acknowledgements_;
+    flushes_.note_acknowledgement(medium_.next_sequence());
     if (!trace_ || bytes.empty()) return;
     bytes.remove_prefix(bytes.size() - std::min(bytes.size(), kShownMax));
     std::string text;
