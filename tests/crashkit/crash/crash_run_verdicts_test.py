@@ -1,9 +1,11 @@
 """crash run --file on correct and faulty programs that acknowledge in various ways."""
 import os
 import pathlib
+import shlex
 import shutil
 import signal
 import subprocess
+import sys
 import unittest
 
 from crash_run import CrashRun, OK, PROGRAM, USAGE, VIOLATION
@@ -20,7 +22,35 @@ PROGRAMS = [
     ("COUNT file ORDER; rm -r notes", READS_FILE),
     ("COUNT rename ORDER", READS_FILE),
     ("COUNT reply-file ORDER", READS_FILE),
+    ("COUNT file ORDER", f"cat notes/* 2>/dev/null | {COUNTER} check"),
+    ("COUNT file ORDER; rm notes/done", "touch notes/done; " + READS_FILE),
+    ("COUNT file ORDER", READS_FILE + ' "$1" || exit 2; :'),
+    ("ACKNOWLEDGE='touch notes/$JOB' COUNT shell ORDER", f"ls notes | {COUNTER} check"),
+    ("LD_PRELOAD=$LD_PRELOAD:libdl.so.2 COUNT print ORDER",
+     f"grep -q libdl /proc/self/maps && {COUNTER} check"),
     ("env VERB=check COUNT print ORDER", f"test -n \"$VERB\" && {COUNTER} $VERB")]
+# The arguments are the file, the way of the reply, and the order. The client prints late.
+SERVER = """
+import mmap, os, signal, sys, time
+path, way, order = sys.argv[1:]
+master, terminal = os.openpty()
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+if not (client := os.fork()):
+    os.close(terminal)
+    try:
+        signal.sigwait([signal.SIGUSR1]) if way == "signal" else os.read(master, 9)
+        while way == "hangup": os.read(master, 9)
+    except OSError: pass
+    time.sleep(0.2)
+    os._exit(os.write(1, b"done\\n") != 5)
+view = mmap.mmap(os.open(path, os.O_RDWR), 0)
+view[0] = 1
+if order == "right": view.flush()
+os.kill(client, signal.SIGUSR1) if way == "signal" else os.write(terminal, b"ok")
+view.flush()
+os.close(terminal)
+os.wait()
+"""
 
 
 class Counting(CrashRun):
@@ -59,6 +89,52 @@ class Today(Counting):
                          {"done": "done 1\ndone 2\ndone 3\nend\n"})
         self.assertEqual(self.verdict("COUNT file early; rm -r notes", READS_FILE), VIOLATION)
         self.assertFalse(self.notes.exists())
+
+    def test_a_reply_through_a_terminal_or_a_signal(self):
+        server = shlex.join([sys.executable, "-S", "-c", SERVER, self.file])
+        for words, right in (("terminal right", OK), ("terminal early", VIOLATION),
+                             ("signal right", OK), ("signal early", VIOLATION),
+                             ("hangup early", OK)):
+            self.assertEqual(self.verdict(f"{server} {words}", READS_INPUT), right, words)
+
+    def test_an_earlier_version_is_as_readable_as_its_file(self):
+        checker = '! find notes/done ! -perm -044 2>/dev/null | grep . && ' + READS_FILE
+        self.assertEqual(self.verdict("umask 022; COUNT file right", checker), OK, self.said)
+
+    def test_a_path_that_is_not_followed_is_named(self):
+        for acknowledge, checker in (("mkdir notes/$JOB", "ls notes"),
+                                     ("ln -sfn $JOB notes/1", "readlink notes/1"),
+                                     ("echo >> notes/1", "echo >> notes/1")):
+            self.verdict(f"ACKNOWLEDGE='{acknowledge}' COUNT shell right", checker + "; cat")
+            self.assertRegex(self.said, "limit: .* as they were at the crash.*/notes/1'")
+        self.verdict("ACKNOWLEDGE='mkdir notes/$JOB' COUNT shell right", READS_INPUT)
+        self.assertNotIn("limit:", self.said)
+
+    def test_refused_images_give_no_plain_pass(self):
+        self.assertEqual(self.verdict("COUNT file right", "exit 2; :"), USAGE, self.said)
+        self.assertIn("refused every image", self.said)
+        refuses_empty = 'cmp -s -n 1 "$1" /dev/zero && exit 2; ' + READS_FILE
+        self.assertEqual(self.verdict("COUNT file right", refuses_empty), OK, self.said)
+        self.assertIn("refused images with exit code 2", self.said)
+
+    def test_a_memory_fault_that_the_script_overlooks(self):
+        script = "ulimit -c 0; COUNT print right; sh -c 'kill -%s $$' | cat"
+        self.assertEqual(self.verdict(script % "SEGV", READS_INPUT), VIOLATION, self.said)
+        self.assertIn("a process of the workload died: Segmentation fault", self.said)
+        self.assertEqual(self.verdict(script % "ABRT", READS_INPUT), OK, self.said)
+
+    def test_output_that_does_not_fit_gives_no_pass(self):
+        mount = ["unshare", "-m", "sh", "-c",
+                 'mount -t tmpfs -o size=$1 none "$0" && shift && exec "$@"', self.images]
+        if subprocess.run([*mount, "4k", "true"]).returncode != 0:
+            self.skipTest("it needs a mount namespace")
+        filler = f"{self.images}/cinnabar-run/filler"
+        script = f"ACKNOWLEDGE='cat /dev/zero >{filler}; echo done; rm {filler}' COUNT shell early"
+        self.assertNotEqual(self.verdict(script, READS_INPUT, program=[*mount, "2m", PROGRAM]), OK)
+        self.assertIn("cannot record the workload's output", self.said)
+        for size in range(8, 40, 4):
+            self.assertNotEqual(self.verdict("COUNT print early", READS_INPUT, "--printed-only",
+                                             program=[*mount, f"{size}k", PROGRAM]), OK, self.said)
 
     def test_a_large_side_file_matters_only_if_the_checker_reads_it(self):
         script = "COUNT print right; head -c 5000000 /dev/zero > notes/done"

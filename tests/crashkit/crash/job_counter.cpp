@@ -3,7 +3,8 @@
 // input.
 //
 // The ways are `print`, `file` (it appends to notes/done), `rename` (it replaces that file), and
-// `reply-print` and `reply-file`, in which a client does so some time after a reply.
+// `reply-print` and `reply-file`, in which a client does so some time after a reply. The way
+// `shell` runs the command in the variable ACKNOWLEDGE, with the job's number in JOB.
 #include <fcntl.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
@@ -11,6 +12,8 @@
 #include <unistd.h>
 
 #include <cstdio>
+#include <cstdlib>
+#include <string>
 #include <string_view>
 
 namespace {
@@ -19,6 +22,11 @@ constexpr char kJobs = 3;
 
 void acknowledge(std::string_view way, char job) {
     if (way.ends_with("print")) return void(std::printf("done %d\n", job));
+    if (way == "shell") {
+        ::setenv("JOB", std::to_string(job).c_str(), 1);
+        if (std::system(R"(eval "$ACKNOWLEDGE")") != 0) std::exit(2);
+        return;
+    }
     const bool replaces = way == "rename";
     FILE* const file = std::fopen(replaces ? "notes/new" : "notes/done", "a");
     for (int line = replaces ? 1 : +job; line <= job; ++line) std::fprintf(file, "done %d\n", line);

@@ -351,6 +351,32 @@ static void second_file(void) {
     store_and_persist();
 }
 
+// Each line replaces the previous one in the file of the output.
+static void print_anew(const char* line) {
+    const int output = open("/dev/stdout", O_WRONLY | O_TRUNC);
+    require(write(output, line, strlen(line)) > 0 && close(output) == 0, "write");
+}
+
+static void reopened_output(void) {
+    print_anew("open\n");
+    store_and_persist();
+    pool[kCount] = 1;
+    if (!is_right) print_anew("done\n");
+    FLUSH(&pool[kCount]);
+    FENCE();
+    print_anew("exit\n");
+    exit(0);
+}
+
+static void ordered_before_libpmem(void) {
+    if (is_right) FLUSH(&pool[kJob]);
+    pool[kOtherLine] = 1;
+    pool[kOtherLine + 1] = 1;
+    pmem_persist((void*)&pool[kJob], sizeof(long));
+    is_right = true;
+    store_and_persist();
+}
+
 // clang-format off
 #define WAY(name) {#name, name}
 static const struct {
@@ -366,7 +392,7 @@ static const struct {
     WAY(own_fault_handler), WAY(blocked_signals), WAY(in_a_signal_handler), WAY(mapped_anew),
     WAY(after_many_stores), WAY(generated_code), WAY(flush_in_a_child), WAY(second_file),
     WAY(receive_into_the_file), WAY(written_to_the_file), WAY(spin_lock), WAY(libatomic),
-    WAY(in_a_destructor)};
+    WAY(in_a_destructor), WAY(reopened_output), WAY(ordered_before_libpmem)};
 // clang-format on
 
 static int check(void) {

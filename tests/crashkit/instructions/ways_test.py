@@ -63,6 +63,19 @@ class Ways(InstructionRun):
         self.judge("after_many_stores")
         self.assertIn("limit: not all stores", self.job(OK, "after_many_stores", "right"))
 
+    def test_stores_without_an_order_are_named_as_a_limit(self):
+        self.assertIn("limit: until the program's first own flush",
+                      self.job(VIOLATION, "ordered_before_libpmem", "faulty"))
+        self.job(OK, "ordered_before_libpmem", "right")
+
+    def test_an_early_acknowledgement_in_output_that_is_overwritten(self):
+        workload = f"{self.programs[0]} reopened_output %s FILE"
+        checker = f"grep -v open | {self.programs[0]} check"
+        for options in (), ("--printed-only",):
+            self.crash(OK, workload % "right", checker, *options)
+            self.assertIn("source: the acknowledgement comes before the clwb",
+                          self.crash(VIOLATION, workload % "faulty", checker, *options))
+
     def test_the_constructor_and_destructor_of_a_library(self):
         self.judge("in_a_destructor")
         early = f"env EARLY_POOL=FILE {self.programs[0]}"

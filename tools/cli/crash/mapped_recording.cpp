@@ -8,7 +8,18 @@ namespace cinnabar::tool {
 
 using crash::Event;
 
-// The tracer misses output that takes no system call of the workload, as with io_uring.
+namespace {
+
+bool is_subsequence(std::string_view part, std::string_view whole) {
+    for (const char letter : whole)
+        if (part.starts_with(letter)) part.remove_prefix(1);
+    return part.empty();
+}
+
+}  // namespace
+
+// The tracer misses output that takes no system call of the workload, as with io_uring. The
+// preloaded library misses output that is overwritten, as by `echo >/dev/stdout`.
 MappedRecording::MappedRecording(const Notes& notes)
     : path_(notes.path_of(kRecordingNote)),
       environment_(notes.take(kEnvironmentNote)),
@@ -17,7 +28,7 @@ MappedRecording::MappedRecording(const Notes& notes)
     std::string observed;
     for (const Observation& one : observations_)
         if (one.kind == Observation::Kind::print) observed += prints_.emplace_back(one).bytes;
-    if (!observed.starts_with(output_)) prints_.clear();
+    if (!is_subsequence(output_, observed)) prints_.clear();
     std::ranges::stable_sort(prints_, {}, &Observation::date);
     if (!prints_.empty()) summarise();
 }

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -25,6 +26,8 @@ struct Observation {
         remove,
         lose,          // The file's content is not followed.
         hidden_reply,  // As Replies::Date::may_hide_early_reply.
+        special,       // A directory, a symbolic link or the like has appeared or disappeared.
+        fault,         // A process has died of a memory fault, which `bytes` describes.
     };
 
     Kind kind = Kind::print;
@@ -33,10 +36,23 @@ struct Observation {
     uint64_t number = 0;
     std::string bytes = {};
     bool is_dated_back = false;
+    uint32_t mode = 0, owner = 0, group = 0;  // Of a file that is resized.
 };
 
 void each_field(Observation& value, auto& each) {
-    each(value.kind, value.date, value.path, value.number, value.bytes, value.is_dated_back);
+    each(value.kind, value.date, value.path, value.number, value.bytes, value.is_dated_back,
+         value.mode, value.owner, value.group);
+}
+
+// The paths that one run of a recovery command uses. That of a directory whose names it reads ends
+// with a slash.
+struct UsedPaths {
+    std::set<std::string> looked_at;
+    std::set<std::string> changed;
+};
+
+void each_field(UsedPaths& value, auto& each) {
+    each(value.looked_at, value.changed);
 }
 
 // The last byte tells a whole observation from one whose writer was killed.

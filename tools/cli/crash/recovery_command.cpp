@@ -99,14 +99,30 @@ class OpenedNote {
     int file_ = -1;
 };
 
+// The tester's own library stays first, if this run has it.
+void add_preloads(std::string libraries) {
+    std::ranges::replace(libraries, ':', ' ');
+    std::istringstream list(libraries);
+    for (std::string library; list >> library;) {
+        if (library.ends_with("/libcinnabar_crash_preload.so")) continue;
+        const char* earlier = std::getenv("LD_PRELOAD");
+        const std::string all = earlier == nullptr ? "" : std::string(earlier) + ":";
+        if ((":" + all).find(":" + library + ":") == std::string::npos)
+            ::setenv("LD_PRELOAD", (all + library).c_str(), 1);
+    }
+}
+
 // The recording's own variables are left out.
 void add_to_environment(const std::string& variables) {
-    constexpr std::array<std::string_view, 5> kOwn = {"LD_PRELOAD", "LSAN_OPTIONS", kFileVariable,
-                                                      kNotesVariable, kSectorVariable};
+    constexpr std::array<std::string_view, 4> kOwn = {"LSAN_OPTIONS", kFileVariable, kNotesVariable,
+                                                      kSectorVariable};
     std::istringstream all(variables);
     for (std::string variable; std::getline(all, variable, '\0');) {
         const std::string name = variable.substr(0, variable.find('='));
-        if (name != variable && std::ranges::count(kOwn, name) == 0)
+        if (name == variable || std::ranges::count(kOwn, name) != 0) continue;
+        if (name == "LD_PRELOAD")
+            add_preloads(variable.substr(name.size() + 1));
+        else
             ::setenv(name.c_str(), &variable[name.size() + 1], 1);
     }
 }
@@ -156,8 +172,9 @@ std::string RecoveryCommand::run(const std::string& image) const {
                        WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status), text);
 }
 
-std::string RecoveryCommand::verdict_on(std::string_view end) const {
-    return verdict_on_end(end, notes_.read(kSaid).value_or(""), input_bytes_ > 0, memory_bytes_);
+std::string RecoveryCommand::verdict_on(std::string_view end, bool is_acknowledged_in_file) const {
+    return verdict_on_end(end, notes_.read(kSaid).value_or(""),
+                          input_bytes_ > 0 || is_acknowledged_in_file, memory_bytes_);
 }
 
 bool RecoveryCommand::has_opened_an_image() const {

@@ -27,7 +27,7 @@ class RecoveryCommand {
     // Returns "exit 0", "exit 1: what it said" or "signal 11". Throws Unavailable.
     std::string run(const std::string& image) const;
     // What is wrong with the image after that end, or nothing.
-    std::string verdict_on(std::string_view end) const;
+    std::string verdict_on(std::string_view end, bool is_acknowledged_in_file) const;
     bool has_opened_an_image() const;
 
     // In a child: becomes the command, with its output into that descriptor.

@@ -64,16 +64,37 @@ class CommandTest {
     CommandTest(const CommandTest&) = delete;
     CommandTest& operator=(const CommandTest&) = delete;
 
-    bool has_opened_an_image() const { return command_.has_opened_an_image(); }
+    bool has_refused_all() const { return has_refused_ && accepted_at_ == kNever; }
+
+    // Says what may have kept the recovery command from checking its images.
+    void add_remarks(crash::Report& report) const {
+        if (const auto remark = remark_on(
+                side_files_.unfollowed(),
+                "limit: the recovery command does not see these paths as they were at the crash, "
+                "because it changes them too, or they are not regular files"))
+            report.remarks.push_back(*remark);
+        if (!report.clean() || report.stopped || report.recoveries == 0) return;
+        if (has_refused_)
+            report.remarks.push_back(
+                {"the recovery command refused images with exit code 2, which is accepted before "
+                 "the first acknowledgement",
+                 "", 1});
+        if (!command_.has_opened_an_image())
+            report.remarks.push_back(
+                {"the recovery command never opened its image: does it use the path that is passed "
+                 "as its last argument?",
+                 "", 1});
+    }
 
     Result<crash::MappedSubject> start() {
         if (const auto chosen = choose_side_files(); !chosen) return fail(chosen.error());
+        changes_ = side_files_.dates();
         if (const auto shown = command_.set_input(""); !shown) return fail(shown.error());
         if (const auto started = workers_->start(); !started) return fail(started.error());
         return crash::MappedSubject{
             .play = [this](const crash::Sink& sink) { return play(sink); },
             .workers = *workers_,
-            .check = [this](auto end, auto&) { return command_.verdict_on(end); },
+            .check = [this](auto end, auto&) { return verdict_on(end); },
             .history = history_,
             .record_recovery = [this](auto image, Domain) { return record_recovery(image); },
             .output = recording_.output(),
@@ -87,12 +108,22 @@ class CommandTest {
     }
 
   private:
+    static constexpr uint64_t kNever = UINT64_MAX;
+
+    // A side file may also describe a pool that is still being created. So its change forbids a
+    // refusal only if the command has accepted an image from before that change.
+    std::string verdict_on(std::string_view end) {
+        if (end == "exit 0") accepted_at_ = std::min(accepted_at_, date_);
+        has_refused_ = has_refused_ || end == "exit 2";
+        const auto change = changes_.upper_bound(accepted_at_);
+        return command_.verdict_on(end, change != changes_.end() && *change <= date_);
+    }
+
     // A change of a side file may acknowledge something, like output.
     Result<void> play(const crash::Sink& sink) {
-        const std::set<uint64_t> changes = side_files_.dates();
         return recording_.play(sink, [&](uint64_t date) {
             date_ = date;
-            if (changes.contains(date)) sink({Event::Kind::print});
+            if (changes_.contains(date)) sink({Event::Kind::print});
         });
     }
 
@@ -118,7 +149,8 @@ class CommandTest {
                 });
         ::unlink(path.c_str());
         if (!ending) return fail(ending.error());
-        return side_files_.keep_only(request_.notes().take(kLookedAtNote));
+        const std::string used = request_.notes().take(kLookedAtNote);
+        return side_files_.keep_only(crash::FieldReader{used}.next<UsedPaths>());
     }
 
     // It runs where the other recoveries run, so a path that it stores stays valid. The worker
@@ -166,7 +198,10 @@ class CommandTest {
     const int earlier_signals_ = Interruption::signals_so_far();
     const crash::TimeBudget::Clock::time_point began_ = crash::TimeBudget::Clock::now();
     SideFileHistory side_files_{recording_.observations()};
-    uint64_t date_ = 0;  // Of the event that is being played.
+    uint64_t date_ = 0;              // Of the event that is being played.
+    std::set<uint64_t> changes_;     // The dates at which side files change.
+    uint64_t accepted_at_ = kNever;  // The earliest date with an image that was accepted.
+    bool has_refused_ = false;
     const LeftoverProcesses descendants_;
     RecoveryCommand command_{request_.recover_command, request_.notes(),
                              request_.options.search.recovery_memory_bytes_max,
@@ -236,7 +271,12 @@ Result<std::string> record_workload(const RunRequest& request, const crash::File
         program.is_traced = false;
         ending = record(program);
     }
-    notes.write(kLeftNote, crash::FileBefore(request.file).mark());
+    // If this note does not fit, some output or another note may be missing too.
+    const std::string mark = crash::FileBefore(request.file).mark();
+    if (const auto noted =
+            explain::write_file(notes.path_of(kLeftNote), std::as_bytes(std::span(mark)), 0666);
+        !noted)
+        return fail(noted.error());
     if (notes.read(kTogetherNote))
         return fail(Errc::invalid_argument,
                     "two programs of the workload map '" + request.file +
@@ -289,13 +329,23 @@ Result<crash::Report> search(const RunRequest& request, const MappedRecording& r
         if (violation.what.starts_with(kCannotBeRun))
             return fail(Errc::invalid_argument,
                         "--recover-cmd '" + request.recover_command + "': " + violation.what);
-    if (report->clean() && !report->stopped && report->recoveries > 0 &&
-        !test.has_opened_an_image())
-        report->remarks.push_back(
-            {"the recovery command never opened its image: does it use the path that is passed as "
-             "its last argument?",
-             "", 1});
+    if (report->clean() && !report->stopped && recording.has_ended() && test.has_refused_all())
+        return fail(Errc::invalid_argument,
+                    "the recovery command refused every image with exit code 2, so nothing was "
+                    "checked; run it on the file to see why");
+    test.add_remarks(*report);
     return report;
+}
+
+// A script may overlook the death of a program, as in a pipeline.
+void add_unnoticed_faults(const MappedRecording& recording, crash::Report& report) {
+    for (const Observation& one : recording.observations()) {
+        if (one.kind != Observation::Kind::fault) continue;
+        crash::Violation& violation = report.violations.emplace_back();
+        violation.kind = crash::ViolationKind::crashed;
+        violation.what = "a process of the workload died: " + one.bytes;
+        violation.where = "the run";
+    }
 }
 
 // `left` is the mark of the file as the previous run left it.
@@ -325,6 +375,14 @@ void add_remarks(const RunRequest& request, const MappedRecording& recording,
     remark_if(request.notes().read(kEarlyStoresNote).has_value(),
               "limit: not all stores before the program's first flush were traced, so no image has "
               "a part of the untraced stores to one cache line");
+    const auto blames_untraced_store = [](const crash::Violation& one) {
+        return one.lost.find(", before ") != std::string::npos;
+    };
+    remark_if(request.notes().read(kUnorderedNote) &&
+                  std::ranges::any_of(report.violations, blames_untraced_store),
+              "limit: until the program's first own flush, the stores before a call of libpmem "
+              "have no order; if it relies on their order within a cache line, let it flush any "
+              "line of the file at its start");
     if (const auto untested = untested_mapped_files(request.notes()))
         report.remarks.push_back(*untested);
     if (!report.clean() || !report.workload_end.empty()) return;
@@ -382,6 +440,7 @@ Result<crash::Report> test_file(const RunRequest& request) {
             (ending->empty() ? "the process that maps the file died or called _exit" : *ending) +
             "; its stores since the last crash point were not tested";
     if (Interruption::has_come()) report->workload_end = Interruption::text();
+    if (report->workload_end.empty()) add_unnoticed_faults(recording, *report);
     if (other_files) report->remarks.push_back(*other_files);
     add_remarks(request, recording, left, *report);
     if (report->clean() && request.notes().read(kSecondNote))

@@ -2,10 +2,10 @@
 
 #include <algorithm>
 #include <cstdio>
-#include <sstream>
+#include <tuple>
 
 #include "crashkit/directory/paths.hpp"
-#include "crashkit/explain/image_file.hpp"
+#include "os/file.hpp"
 
 namespace cinnabar::tool {
 
@@ -13,8 +13,9 @@ namespace {
 
 using crash::directory::parent_of;
 
+// It is hidden, because the command may read all files of the directory.
 std::string kept_name_of(const std::string& path) {
-    return path + ".cinnabar-kept";
+    return parent_of(path) + "/." + crash::directory::last_name_of(path) + ".cinnabar-kept";
 }
 
 void apply_change(const Observation& change, std::optional<std::string>& content) {
@@ -27,9 +28,15 @@ void apply_change(const Observation& change, std::optional<std::string>& content
 
 }  // namespace
 
+bool SideFileHistory::File::has(Observation::Kind kind) const {
+    return std::ranges::count(changes, kind, &Observation::kind) != 0;
+}
+
 SideFileHistory::SideFileHistory(const std::vector<Observation>& observations) {
     for (Observation change : observations) {
-        if (change.path.empty()) continue;
+        const bool is_special = change.kind == Observation::Kind::special;
+        if (is_special && change.date != 0) unfollowed_.insert(change.path);
+        if (is_special || change.path.empty()) continue;
         std::vector<Observation>& changes = files_[change.path].changes;
         if (!changes.empty()) change.date = std::max(change.date, changes.back().date);
         changes.push_back(std::move(change));
@@ -44,22 +51,27 @@ SideFileHistory::~SideFileHistory() {
 }
 
 // A command that has found a directory missing may have wanted any file in it.
-Result<void> SideFileHistory::keep_only(const std::string& looked_at) {
-    std::set<std::string> paths;
-    std::istringstream list(looked_at);
-    for (std::string path; std::getline(list, path, '\0');) paths.insert(path);
+// One that lists a directory sees the files that appear or disappear there.
+Result<void> SideFileHistory::keep_only(const UsedPaths& used) {
+    const std::set<std::string>& paths = used.looked_at;
+    std::erase_if(unfollowed_, [&](const std::string& path) {
+        return !paths.contains(path) && !paths.contains(parent_of(path) + "/");
+    });
+    for (const std::string& path : used.changed)
+        if (files_.erase(path) != 0) unfollowed_.insert(path);
     std::erase_if(files_, [&](const auto& entry) {
         const auto& [path, file] = entry;
         bool is_wanted = paths.contains(path);
-        if (std::ranges::count(file.changes, Observation::Kind::lose, &Observation::kind) != 0)
-            return !is_wanted;
+        if (file.has(Observation::Kind::lose)) return !is_wanted;
         std::string folder = parent_of(path);
         for (; !folder.empty() && !os::status_of(folder); folder = parent_of(folder))
             is_wanted |= paths.contains(folder);
-        return !is_wanted && (os::status_of(path) || !paths.contains(folder + "/"));
+        is_wanted |= paths.contains(folder + "/") &&
+                     (file.has(Observation::Kind::remove) || !os::status_of(path));
+        return !is_wanted;
     });
     for (const auto& [path, file] : files_)
-        if (std::ranges::count(file.changes, Observation::Kind::lose, &Observation::kind) != 0)
+        if (file.has(Observation::Kind::lose))
             return fail(
                 Errc::invalid_argument,
                 "the recovery command reads '" + path +
@@ -84,8 +96,11 @@ Result<void> SideFileHistory::show(uint64_t date) {
         if (count == file.applied) continue;
         // The first changes state the whole content.
         if (count < file.applied) file.applied = 0;
-        for (; file.applied < count; ++file.applied)
-            apply_change(file.changes[file.applied], file.content);
+        for (; file.applied < count; ++file.applied) {
+            const Observation& change = file.changes[file.applied];
+            apply_change(change, file.content);
+            if (change.kind == Observation::Kind::resize) file.attributes = &change;
+        }
         if (count == file.changes.size())
             put_back(path, file);
         else if (auto replaced = replace(path, file); !replaced)
@@ -107,8 +122,13 @@ Result<void> SideFileHistory::replace(const std::string& path, File& file) {
     ::unlink(path.c_str());
     if (!file.content) return {};
     create_folder(parent_of(path));
-    // The file may be a script.
-    return explain::write_file(path, std::as_bytes(std::span(*file.content)), S_IRWXU);
+    // The file may have become a script later, and the command may run as another user.
+    const auto copy = os::File::open(path, O_WRONLY | O_CREAT | O_EXCL);
+    if (!copy) return fail(copy.error());
+    const Observation* const like = file.attributes;
+    ::fchmod(copy->descriptor(), S_IRWXU | (like != nullptr ? like->mode : 0));
+    if (like != nullptr) std::ignore = ::fchown(copy->descriptor(), like->owner, like->group);
+    return copy->write(0, std::as_bytes(std::span(*file.content)));
 }
 
 void SideFileHistory::put_back(const std::string& path, File& file) {
@@ -120,7 +140,7 @@ void SideFileHistory::put_back(const std::string& path, File& file) {
 void SideFileHistory::create_folder(const std::string& path) {
     if (path.empty() || os::status_of(path)) return;
     create_folder(parent_of(path));
-    if (::mkdir(path.c_str(), S_IRWXU) == 0) created_folders_.push_back(path);
+    if (::mkdir(path.c_str(), ACCESSPERMS) == 0) created_folders_.push_back(path);
 }
 
 }  // namespace cinnabar::tool

@@ -1,7 +1,7 @@
 // Shows a recovery command the workload's other files as they were at a crash point.
 //
-// A file that has to look different is renamed to NAME.cinnabar-kept, and its earlier content takes
-// its place. The destructor puts everything back as the workload has left it.
+// A file that has to look different is renamed to .NAME.cinnabar-kept, and its earlier content
+// takes its place. The destructor puts everything back as the workload has left it.
 #pragma once
 
 #include <map>
@@ -21,10 +21,12 @@ class SideFileHistory {
     SideFileHistory(const SideFileHistory&) = delete;
     ~SideFileHistory();
 
-    bool empty() const { return files_.empty(); }
-    // Forgets all files but those of this list (kLookedAtNote). Call it before show().
+    bool empty() const { return files_.empty() && unfollowed_.empty(); }
+    // Forgets all files but those that the command reads. Call it before show().
     // Errors: invalid_argument (the history of one of them is not known).
-    Result<void> keep_only(const std::string& looked_at);
+    Result<void> keep_only(const UsedPaths& used);
+    // After keep_only(): the changing paths that the command uses, and that show() leaves alone.
+    const std::set<std::string>& unfollowed() const { return unfollowed_; }
     // The numbers of events after which a file changes.
     std::set<uint64_t> dates() const;
     // Errors: io.
@@ -35,7 +37,10 @@ class SideFileHistory {
         std::vector<Observation> changes;  // Their dates do not fall.
         size_t applied = 0;                // So many of them have led to the content.
         std::optional<std::string> content;
+        const Observation* attributes = nullptr;  // The last `resize` among them.
         bool is_replaced = false;
+
+        bool has(Observation::Kind kind) const;
     };
 
     Result<void> replace(const std::string& path, File& file);
@@ -43,6 +48,7 @@ class SideFileHistory {
     void create_folder(const std::string& path);
 
     std::map<std::string, File> files_;
+    std::set<std::string> unfollowed_;
     std::vector<std::string> created_folders_;
 };
 

@@ -20,6 +20,8 @@ bool is_open_as(int descriptor, const struct stat& file) {
     return os::is_same_file(os::File(descriptor, {}).status(), file);
 }
 
+}  // namespace
+
 std::optional<crash::Remark> remark_on(const std::set<std::string>& paths, const char* rule) {
     std::string names;
     size_t count = 0;
@@ -30,8 +32,6 @@ std::optional<crash::Remark> remark_on(const std::set<std::string>& paths, const
         names += " and " + std::to_string(count - kSideFilesNamed) + " more";
     return crash::Remark{rule, names, 1};
 }
-
-}  // namespace
 
 SideFiles::SideFiles(const std::string& file) {
     const std::filesystem::path path = crash::without_links(file);

@@ -6,6 +6,7 @@
 
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <tuple>
 
@@ -13,6 +14,9 @@
 #include "preload/notes.hpp"
 
 namespace cinnabar::tool {
+
+// Names the first few of the paths. It returns nothing if there are none.
+std::optional<crash::Remark> remark_on(const std::set<std::string>& paths, const char* rule);
 
 // Names the other files that the workload has mapped for writing and has left behind, anywhere.
 std::optional<crash::Remark> untested_mapped_files(const Notes& notes);

@@ -10,6 +10,7 @@
 #include <sys/wait.h>
 
 #include <cstdio>
+#include <cstring>
 #include <filesystem>
 #include <set>
 
@@ -33,6 +34,12 @@ bool changes_regular_file(const FileCall& call) {
     if (call.verb == Verb::open) return (call.flags & (call.status ? O_TRUNC : O_CREAT)) != 0;
     return call.verb <= Verb::clone || call.maps_writable ||
            (call.verb >= Verb::link && call.verb <= Verb::remove);
+}
+
+bool changes_special_file(const FileCall& call) {
+    if (call.verb == Verb::create) return !call.status && !call.is("bind");
+    return (call.verb == Verb::rename || call.verb == Verb::remove) && call.status &&
+           (S_ISDIR(call.status->st_mode) || S_ISLNK(call.status->st_mode));
 }
 
 std::optional<std::string> bytes_at(const std::string& path, uint64_t offset, uint64_t length) {
@@ -85,7 +92,13 @@ class ObservationWriter {
     void add_state(const std::string& path, uint64_t date) {
         const auto status = os::status_of(path);
         if (!status) return add({Observation::Kind::remove, date, path});
-        add({Observation::Kind::resize, date, path, static_cast<uint64_t>(status->st_size)});
+        add({.kind = Observation::Kind::resize,
+             .date = date,
+             .path = path,
+             .number = static_cast<uint64_t>(status->st_size),
+             .mode = status->st_mode & ACCESSPERMS,
+             .owner = status->st_uid,
+             .group = status->st_gid});
         add_range(path, date, 0, static_cast<uint64_t>(status->st_size));
     }
 
@@ -123,6 +136,12 @@ class WorkloadWatcher final : public traced::Observer {
 
     bool should_run_untraced() const { return first_process_ == 0 || is_untraceable_; }
 
+    void note_faults(const traced::Ending& ending) {
+        for (const traced::Death& death : ending.deaths)
+            if (death.is_fault())
+                observations_.add({.kind = Observation::Kind::fault, .bytes = death.text()});
+    }
+
   private:
     enum class Target : uint8_t { other, output, side_file };
 
@@ -135,6 +154,8 @@ class WorkloadWatcher final : public traced::Observer {
         }
         catch_up();
         if (replies_.should_postpone(call)) return Next::postpone;
+        if (changes_special_file(call))
+            observations_.add({Observation::Kind::special, events_at_step_.back(), call.path});
         const Target target = target_of(call);
         if (target == Target::other || target == Target::side_file)
             if (replies_.begin(as_replies_see(call))) return Next::follow;
@@ -147,6 +168,10 @@ class WorkloadWatcher final : public traced::Observer {
         const Target target = target_of(call);
         if (target == Target::other) catch_up();
         if (target == Target::other) return replies_.end(call, result);
+        if (target == Target::output &&
+            (result == -ENOSPC || result == -EDQUOT || result == -EFBIG || result == -EIO))
+            throw_error(Errc::io, "cannot record the workload's output in '" + call.path +
+                                      "': " + std::strerror(static_cast<int>(-*result)));
         if (!result || *result < 0) return;
         const auto length = static_cast<uint64_t>(*result);
         const traced::Replies::Date date = replies_.date_output(call);
@@ -226,24 +251,22 @@ class WorkloadWatcher final : public traced::Observer {
 
 class LookWatcher final : public traced::Observer {
   public:
-    std::string list() const {
-        std::string text;
-        for (const std::string& path : looked_at_)
-            if (!changed_.contains(path)) text.append(path).push_back('\0');
-        return text;
-    }
+    const UsedPaths& paths() const { return paths_; }
 
   private:
     Next begin(const FileCall& call) override {
-        if (changes_regular_file(call)) changed_.insert(call.path);
+        // A command may create an empty file only so that it can read it.
+        const bool keeps_content =
+            call.verb == Verb::open && (call.flags & (O_TRUNC | O_EXCL)) == 0;
+        if (changes_regular_file(call) && !keeps_content) paths_.changed.insert(call.path);
         if (call.verb == Verb::open || call.verb == Verb::look)
-            looked_at_.insert(call.is("getdents64") ? call.path + "/" : call.path);
+            paths_.looked_at.insert(call.is("getdents64") ? call.path + "/" : call.path);
         return Next::ignore;
     }
     void end(const FileCall& /*call*/, std::optional<int64_t> /*result*/) override {}
     void output(std::string_view /*bytes*/) override {}
 
-    std::set<std::string> looked_at_, changed_;
+    UsedPaths paths_;
 };
 
 // The parent limits the time.
@@ -270,6 +293,7 @@ void watch_workload(const std::function<void()>& become, const std::string& file
     std::optional<WorkloadWatcher> watcher;
     try {
         const traced::Ending ending = trace(become, watcher.emplace(file, notes), true);
+        watcher->note_faults(ending);
         if (ending.kind == traced::Ending::Kind::exited) ::_exit(ending.number);
         notes.write(kStatusNote, std::to_string(ending.number));
     } catch (const Error& error) {
@@ -285,7 +309,7 @@ void watch_looks(const std::function<void()>& become, const Notes& notes) {
     LookWatcher watcher;
     try {
         trace(become, watcher, false);
-        notes.write(kLookedAtNote, watcher.list());
+        notes.write(kLookedAtNote, crash::packed(watcher.paths()));
     } catch (const Error& error) {
         std::fprintf(stderr, "cinnabar: %s\n", error.message.c_str());
     }

@@ -16,8 +16,7 @@ namespace cinnabar::tool {
 [[noreturn]] void watch_workload(const std::function<void()>& become, const std::string& file,
                                  const Notes& notes);
 
-// It lists the paths at which a program looks and which it does not change, with a zero byte after
-// each. That of a directory whose names it reads ends with a slash.
+// The note has the program's UsedPaths.
 inline constexpr const char* kLookedAtNote = "looked-at";
 [[noreturn]] void watch_looks(const std::function<void()>& become, const Notes& notes);
 

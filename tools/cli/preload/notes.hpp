@@ -36,6 +36,8 @@ inline constexpr const char* kUnseenNote = "unseen.txt";
 // its first flush for all of them to be traced.
 inline constexpr const char* kTransactionsNote = "transactions.txt";
 inline constexpr const char* kEarlyStoresNote = "early-stores.txt";
+// It exists if a call of libpmem came between traced stores and the program's first flush.
+inline constexpr const char* kUnorderedNote = "unordered.txt";
 // The files that any process has mapped for writing, with a zero byte after each path.
 inline constexpr const char* kMappedFilesNote = "mapped-files";
 

@@ -15,6 +15,7 @@
 #include <string>
 #include <utility>
 
+#include "crash/observation.hpp"
 #include "crashkit/crash/foreign.hpp"
 #include "crashkit/crash/recording_lock.hpp"
 #include "notes.hpp"
@@ -110,6 +111,7 @@ class Preloaded {
         if (event.kind == Event::Kind::attach) {
             notes_.write(kPathNote, foreign_.mapped_path());
             notes_.write(kBeganNote, foreign_.began_with());
+            is_traced_ = os::status_of(notes_.path_of(kObservationsNote)).has_value();
             output_descriptor_ = output_.get();
             if (output_descriptor_ >= 0)
                 (void)explain::write_file(notes_.path_of(kEnvironmentNote),
@@ -117,7 +119,7 @@ class Preloaded {
         }
         if (event.kind > Event::Kind::content && event.kind < Event::Kind::problem &&
             (!recorder_.knows_all_stores() || event.kind == Event::Kind::end ||
-             has_output_changed()))
+             may_have_new_output()))
             if (std::string bytes = new_output(); !bytes.empty())
                 append({.kind = Event::Kind::print, .bytes = std::move(bytes)});
         append(event);
@@ -145,10 +147,12 @@ class Preloaded {
     }
 
     // Unlike a read, this call does not stop for the workload's tracer. It returns the file's size.
-    bool has_output_changed() {
+    // The tracer sees the output that leaves this size unchanged.
+    bool may_have_new_output() {
+        if (output_descriptor_ < 0) return false;
         int size = 0;
-        return output_descriptor_ >= 0 && (::ioctl(output_descriptor_, FIONREAD, &size) != 0 ||
-                                           static_cast<size_t>(size) != printed_);
+        return !is_traced_ || ::ioctl(output_descriptor_, FIONREAD, &size) != 0 ||
+               static_cast<size_t>(size) != printed_;
     }
 
     // It allocates nothing, because the caller may be the program's allocator.
@@ -181,6 +185,7 @@ class Preloaded {
     RecordingWriter recording_{notes_.path_of(kRecordingNote)};
     KeptFile output_{notes_.path_of(kOutputNote), O_RDONLY};
     int output_descriptor_ = -1;
+    bool is_traced_ = false;
     std::atomic<bool> is_recording_ = false;
     size_t printed_ = 0;  // the length of that file
     std::string tail_;    // its last bytes

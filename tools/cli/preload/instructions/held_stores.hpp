@@ -19,6 +19,7 @@ class HeldStores {
         const std::string* place = nullptr;
     };
 
+    bool empty() const { return stores_.empty(); }
     void add(Store store) { stores_.push_back(std::move(store)); }
     // The recorder will find them by comparing. It must be called whenever a store may have been
     // missed.

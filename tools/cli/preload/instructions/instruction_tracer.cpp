@@ -117,6 +117,7 @@ void InstructionTracer::before_call(const crash::Call& call, const std::string& 
     is_file_mapped_ = true;
     breakpoints_.scan_new_objects();
     if (is_on_disk_ != true) doubt(breakpoints_.doubt());
+    if (!held_.empty()) has_call_dropped_stores_ = true;
     held_.clear();
     held_budget_ = std::max(held_budget_, kHeldStoresPerCall);
     if (!is_guarding_) guard();
@@ -195,6 +196,7 @@ std::optional<uint64_t> InstructionTracer::record_all_from(AddressRange range,
         recorder_->tear_by(sizeof(uint64_t));
         recorder_->trust_tracer();
         if (!held_.record(*recorder_, file_, place)) notes_.write(kEarlyStoresNote);
+        if (has_call_dropped_stores_) notes_.write(kUnorderedNote);
         mappings_.release_all_but(file_);
     }
     return offset_of(range.pointer(), range.size());

@@ -69,6 +69,7 @@ class InstructionTracer final : public crash::StoreTracer {
     std::map<uintptr_t, std::optional<Instruction>> stores_;  // By their address.
     HeldStores held_;
     uint64_t held_budget_;
+    bool has_call_dropped_stores_ = false;
     crash::Recorder* recorder_ = nullptr;  // These two are set in the third stage.
     std::string file_;
     // Whether the program has only synced, in which case a flush that it may have means nothing.
