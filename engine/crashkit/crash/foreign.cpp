@@ -209,12 +209,11 @@ bool Foreign::attach(const Mapping& mapping) {
 
 // Not where a part of the view has lost its file.
 bool Foreign::is_there() {
-    const os::File file(file_->get(), {});
-    if (file.descriptor() < 0)
+    if (file_->get() < 0)
         give_up(
             "the file was removed or renamed, and the program closed a descriptor that it did not "
             "open");
-    else if (file.size() != view_.size())
+    else if (file_->size() != view_.size())
         give_up("the file size changed during the workload, which is not modelled");
     return !given_up_;
 }

@@ -3,7 +3,10 @@
 // it and reuse its number, and the file is then opened again.
 #pragma once
 
+#include <algorithm>
 #include <vector>
+
+#include "crashkit/crash/untraced_calls.hpp"
 #include "os/file.hpp"
 
 namespace cinnabar::crash {
@@ -12,7 +15,7 @@ class KeptFile {
   public:
     // It owns the descriptor, if one is given.
     KeptFile(std::string path, int flags, int file = -1)
-        : path_(std::move(path)), flags_(flags), file_(file), opened_(status_of(file)) {}
+        : path_(std::move(path)), flags_(flags), file_(file), opened_(untraced_fstat(file)) {}
     KeptFile(const KeptFile&) = delete;
     KeptFile& operator=(const KeptFile&) = delete;
     ~KeptFile() {
@@ -28,23 +31,37 @@ class KeptFile {
         // need a close, which releases the workload's record locks on the file.
         std::vector<os::Descriptor> placeholders;
         for (int number = 0; number <= STDERR_FILENO; ++number)
-            if (!status_of(number)) placeholders.emplace_back(::open("/", O_PATH | O_CLOEXEC));
+            if (!untraced_fstat(number)) placeholders.emplace_back(::open("/", O_PATH | O_CLOEXEC));
         file_ = ::open(path_.c_str(), flags_ | more_flags | O_CLOEXEC, S_IRUSR | S_IWUSR);
-        if (file_ >= 0 && !opened_) opened_ = status_of(file_);
+        if (file_ >= 0 && !opened_) opened_ = untraced_fstat(file_);
         if (file_ < 0 || is_ours(file_)) return file_;
         ::close(file_);
         errno = ESTALE;
         return file_ = -1;
     }
 
+    // Both go by the size that the last successful get() has found.
+    uint64_t size() const { return size_; }
+    std::string read_from(uint64_t offset) const {
+        std::string bytes(std::max(size_, offset) - offset, '\0');
+        if (!bytes.empty())
+            bytes.resize(static_cast<size_t>(std::max(untraced_pread(file_, bytes, offset), 0L)));
+        return bytes;
+    }
+
   private:
-    static std::optional<struct stat> status_of(int file) { return os::File(file, {}).status(); }
-    bool is_ours(int file) const { return os::is_same_file(status_of(file), opened_); }
+    bool is_ours(int file) {
+        const auto status = untraced_fstat(file);
+        if (!status || !os::is_same_file(status, opened_)) return false;
+        size_ = static_cast<uint64_t>(status->st_size);
+        return true;
+    }
 
     const std::string path_;
     const int flags_;
     int file_;
     std::optional<struct stat> opened_;
+    uint64_t size_ = 0;
 };
 
 }  // namespace cinnabar::crash

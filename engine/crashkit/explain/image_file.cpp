@@ -39,9 +39,9 @@ bool is_of_violation(std::string_view name, std::string_view ending) {
     return !name.empty() && std::ranges::all_of(name, [](char c) { return c >= '0' && c <= '9'; });
 }
 
-std::optional<std::string> read_file(const os::File& file, uint64_t from) {
-    std::string bytes(std::max(file.size(), from) - from, '\0');
-    const auto length = file.read(from, std::as_writable_bytes(std::span(bytes)));
+std::optional<std::string> read_file(const os::File& file) {
+    std::string bytes(file.size(), '\0');
+    const auto length = file.read(0, std::as_writable_bytes(std::span(bytes)));
     if (file.descriptor() < 0 || !length) return std::nullopt;
     bytes.resize(*length);
     return bytes;

@@ -11,8 +11,8 @@
 
 namespace cinnabar::explain {
 
-// Returns the content from that offset on, or nothing if the file cannot be read.
-std::optional<std::string> read_file(const os::File& file, uint64_t from = 0);
+// Returns the content, or nothing if the file cannot be read.
+std::optional<std::string> read_file(const os::File& file);
 
 // Writes only the pages that differ. So zeros stay holes, and a full disk takes nothing away from
 // an existing file. Errors: io (the file may be incomplete).

@@ -97,6 +97,19 @@ class Today(Counting):
                              ("hangup early", OK)):
             self.assertEqual(self.verdict(f"{server} {words}", READS_INPUT), right, words)
 
+    def test_the_recorder_does_not_stop_for_the_tracer(self):
+        """Each stop is a voluntary context switch."""
+        syncs = """if True:
+            import mmap, os, resource, sys
+            view = mmap.mmap(os.open(sys.argv[1], os.O_RDWR), 0)
+            view.flush()
+            print(flush=True)
+            before = resource.getrusage(resource.RUSAGE_SELF).ru_nvcsw
+            for _ in range(1000): view.flush()
+            sys.exit(resource.getrusage(resource.RUSAGE_SELF).ru_nvcsw - before > 1500)"""
+        workload = shlex.join([sys.executable, "-S", "-c", syncs, self.file])
+        self.assertEqual(self.verdict(workload, "true"), OK, self.said)
+
     def test_an_earlier_version_is_as_readable_as_its_file(self):
         checker = '! find notes/done ! -perm -044 2>/dev/null | grep . && ' + READS_FILE
         self.assertEqual(self.verdict("umask 022; COUNT file right", checker), OK, self.said)

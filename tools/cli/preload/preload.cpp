@@ -3,7 +3,6 @@
 // recording (notes.hpp).
 #include <fcntl.h>
 #include <sys/file.h>
-#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -15,7 +14,6 @@
 #include <string>
 #include <utility>
 
-#include "crash/observation.hpp"
 #include "crashkit/crash/foreign.hpp"
 #include "crashkit/crash/recording_lock.hpp"
 #include "notes.hpp"
@@ -111,48 +109,34 @@ class Preloaded {
         if (event.kind == Event::Kind::attach) {
             notes_.write(kPathNote, foreign_.mapped_path());
             notes_.write(kBeganNote, foreign_.began_with());
-            is_traced_ = os::status_of(notes_.path_of(kObservationsNote)).has_value();
-            output_descriptor_ = output_.get();
-            if (output_descriptor_ >= 0)
+            has_output_ = output_.get() >= 0 || errno != ENOENT;
+            if (has_output_)
                 (void)explain::write_file(notes_.path_of(kEnvironmentNote),
                                           std::as_bytes(std::span(environment_)));
         }
-        if (event.kind > Event::Kind::content && event.kind < Event::Kind::problem &&
-            (!recorder_.knows_all_stores() || event.kind == Event::Kind::end ||
-             may_have_new_output()))
+        if (has_output_ && event.kind > Event::Kind::content && event.kind < Event::Kind::problem)
             if (std::string bytes = new_output(); !bytes.empty())
                 append({.kind = Event::Kind::print, .bytes = std::move(bytes)});
         append(event);
     }
 
-    // Opening /dev/stdout anew may truncate the file, and then all its content is new. A recovery
-    // command has no such file.
+    // Opening /dev/stdout anew may truncate the file, and then all its content is new.
     std::string new_output() {
         constexpr size_t kTailBytes = 256;
-        const int file = output_descriptor_ = output_.get();
-        if (file < 0 && errno != ENOENT) give_up(output_.path());
-        const auto read_from = [file](size_t offset) {
-            return explain::read_file({file, {}}, offset).value_or("");
-        };
-        std::string bytes = read_from(printed_ - tail_.size());
+        if (output_.get() < 0) {
+            if (errno != ENOENT) give_up(output_.path());
+            return "";
+        }
+        std::string bytes = output_.read_from(printed_ - tail_.size());
         if (!bytes.starts_with(tail_)) {
             tail_.clear();
             printed_ = 0;
-            bytes = read_from(0);
+            bytes = output_.read_from(0);
         }
         std::string added = bytes.substr(tail_.size());
         printed_ += added.size();
         tail_ = bytes.substr(bytes.size() - std::min(bytes.size(), kTailBytes));
         return added;
-    }
-
-    // Unlike a read, this call does not stop for the workload's tracer. It returns the file's size.
-    // The tracer sees the output that leaves this size unchanged.
-    bool may_have_new_output() {
-        if (output_descriptor_ < 0) return false;
-        int size = 0;
-        return !is_traced_ || ::ioctl(output_descriptor_, FIONREAD, &size) != 0 ||
-               static_cast<size_t>(size) != printed_;
     }
 
     // It allocates nothing, because the caller may be the program's allocator.
@@ -184,8 +168,7 @@ class Preloaded {
     const std::string mapped_files_ = notes_.path_of(kMappedFilesNote);
     RecordingWriter recording_{notes_.path_of(kRecordingNote)};
     KeptFile output_{notes_.path_of(kOutputNote), O_RDONLY};
-    int output_descriptor_ = -1;
-    bool is_traced_ = false;
+    bool has_output_ = false;  // A recovery command has no such file.
     std::atomic<bool> is_recording_ = false;
     size_t printed_ = 0;  // the length of that file
     std::string tail_;    // its last bytes

@@ -22,6 +22,7 @@
 #include <cstring>
 #include <memory>
 
+#include "crashkit/crash/untraced_calls.hpp"
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/paths.hpp"
 #include "os/file.hpp"
@@ -172,6 +173,8 @@ std::vector<scmp_arg_cmp> conditions_of(const Signature& call) {
         return {masked(1, UINT32_MAX, FICLONE), masked(1, UINT32_MAX, FICLONERANGE)};
     if (call.verb == Verb::evict) return {masked(3, UINT32_MAX, POSIX_FADV_DONTNEED)};
     if (call.function == std::string_view("lseek")) return {masked(2, UINT32_MAX, SEEK_END)};
+    if (const std::string_view name = call.function; name == "fstat" || name == "pread64")
+        return {{5, SCMP_CMP_NE, kUntracedMarker, 0}};
     std::vector<scmp_arg_cmp> commands;
     if (call.function == std::string_view("fcntl"))
         for (const int command :
