@@ -271,18 +271,21 @@ Result<std::string> record_workload(const RunRequest& request, const crash::File
         program.is_traced = false;
         ending = record(program);
     }
-    // If this note does not fit, some output or another note may be missing too.
     const std::string mark = crash::FileBefore(request.file).mark();
-    if (const auto noted =
-            explain::write_file(notes.path_of(kLeftNote), std::as_bytes(std::span(mark)), 0666);
-        !noted)
-        return fail(noted.error());
+    notes.write(kLeftNote, mark.empty() ? "unknown" : mark);
     if (notes.read(kTogetherNote))
         return fail(Errc::invalid_argument,
                     "two programs of the workload map '" + request.file +
                         "' at the same time, so their stores cannot be told apart; test each in a "
                         "separate run");
     return ending;
+}
+
+// If the last note did not fit, some output or another note may be missing too.
+Result<void> check_last_note(const Notes& notes) {
+    if (!notes.read(kLeftNote).value_or("").empty()) return {};
+    return fail(Errc::io, "'" + notes.path_of(kLeftNote) +
+                              "' was not written completely: is the file system full?");
 }
 
 Result<void> check_recorded(const RunRequest& request, const Result<std::string>& ending,
@@ -293,7 +296,9 @@ Result<void> check_recorded(const RunRequest& request, const Result<std::string>
     if (ends_now && ending->empty()) return fail(Errc::io, Interruption::text());
     if (ends_now || (!recording.exists() && !ending->empty()))
         return fail(Errc::not_found, *ending + ", and there is no report");
-    if (recording.exists()) return recording.check_complete();
+    if (recording.exists())
+        return recording.check_complete().and_then(
+            [&] { return check_last_note(request.notes()); });
     std::error_code ignored;
     if (!std::filesystem::exists(request.file, ignored))
         return fail(Errc::not_found,
