@@ -149,6 +149,12 @@ class Today(Counting):
             self.assertNotEqual(self.verdict("COUNT print early", READS_INPUT, "--printed-only",
                                              program=[*mount, f"{size}k", PROGRAM]), OK, self.said)
 
+    def test_a_folder_that_is_full_when_the_workload_ends_gives_no_pass(self):
+        """Only the last note finds no space, so no later error covers for its check."""
+        script = f"COUNT print right; ln -s /dev/full {self.images}/cinnabar-run/left.txt"
+        self.assertNotEqual(self.verdict(script, READS_INPUT, "--printed-only"), OK, self.said)
+        self.assertIn("left.txt' was not written completely", self.said)
+
     def test_a_large_side_file_matters_only_if_the_checker_reads_it(self):
         script = "COUNT print right; head -c 5000000 /dev/zero > notes/done"
         self.assertEqual(self.verdict(script, READS_INPUT), OK, self.said)
