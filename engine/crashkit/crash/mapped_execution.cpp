@@ -109,7 +109,10 @@ void MappedExecution::visit(const std::string& where) {
         if (!sim::selection_of(images, sim::states_log10(point.lines), budget).shows_all_of(images))
             probe(point, purpose_.fix->own_lines);
     }
-    search_.deepen({number, model_->live(), point.lines, image, [&] { recover(point); }});
+    const Search::Point searched{number, model_->live(), point.lines, image,
+                                 [&] { recover(point); }};
+    search_.deepen(searched);
+    search_.lose_recent_lines(searched);
     report_.seconds += std::chrono::duration<double>(TimeBudget::Clock::now() - begin).count();
 }
 

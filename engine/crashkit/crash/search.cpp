@@ -89,6 +89,23 @@ void Search::deepen(const Point& point, std::span<const sim::PendingLines> subse
     }
 }
 
+void Search::lose_recent_lines(const Point& point) {
+    if (progress_at(point.number).is_finished || !admits(false)) return;
+    std::map<uint64_t, uint64_t, std::greater<>> by_last_store;
+    for (const auto& [line, stores] : point.lines) {
+        point.image.put(line, stores.newest());
+        by_last_store[stores.units.back().sequence] = line;
+    }
+    uint64_t lines_left = pass_images_ / 2;
+    for (const auto& [sequence, line] : by_last_store) {
+        if (lines_left-- == 0 || !admits(false)) return;
+        const sim::PendingLine& stores = point.lines.at(line);
+        point.image.put(line, stores.durable);
+        try_image(point, false);
+        point.image.put(line, stores.newest());
+    }
+}
+
 void Search::add_failure(const FailingImage& image) {
     CNB_CHECK(!image.verdict.what.empty());
     const uint64_t hung = hung_ + (image.verdict.kind == ViolationKind::hung ? 1 : 0);

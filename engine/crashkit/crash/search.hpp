@@ -85,6 +85,9 @@ class Search {
     bool try_image(const Point& point, bool is_certain);  // Returns false if it was tried before.
     // Tries this pass's images of each of the `subsets` of the lines, and then of all lines.
     void deepen(const Point& point, std::span<const sim::PendingLines> subsets = {});
+    // Follows deepen(). It tries the images that lack only one of the lines that were stored last.
+    // A sample of all lines rarely has them if many older lines are never flushed, such as locks.
+    void lose_recent_lines(const Point& point);
     sim::ExploreOptions budget_at(uint64_t point) const;
     void add_failure(const FailingImage& image);
     // Of the workload, and not of an image.

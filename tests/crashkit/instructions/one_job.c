@@ -377,6 +377,14 @@ static void ordered_before_libpmem(void) {
     store_and_persist();
 }
 
+// Locks in a pool are stored to, and never flushed.
+static void among_unflushed_lines(void) {
+    for (size_t word = kOtherLine; word < kFileBytes / sizeof(long); word += kJob) pool[word] = 1;
+    pool[kJob] = kContent;
+    FLUSH(&pool[kJob]);
+    if (is_right) FENCE();
+}
+
 // clang-format off
 #define WAY(name) {#name, name}
 static const struct {
@@ -392,7 +400,8 @@ static const struct {
     WAY(own_fault_handler), WAY(blocked_signals), WAY(in_a_signal_handler), WAY(mapped_anew),
     WAY(after_many_stores), WAY(generated_code), WAY(flush_in_a_child), WAY(second_file),
     WAY(receive_into_the_file), WAY(written_to_the_file), WAY(spin_lock), WAY(libatomic),
-    WAY(in_a_destructor), WAY(reopened_output), WAY(ordered_before_libpmem)};
+    WAY(in_a_destructor), WAY(reopened_output), WAY(ordered_before_libpmem),
+    WAY(among_unflushed_lines)};
 // clang-format on
 
 static int check(void) {

@@ -76,6 +76,15 @@ class Ways(InstructionRun):
             self.assertIn("source: the acknowledgement comes before the clwb",
                           self.crash(VIOLATION, workload % "faulty", checker, *options))
 
+    def test_unflushed_lines_do_not_hide_a_missing_fence_from_the_first_pass(self):
+        # The count of images tells the pass: the first has at most 12 at each crash point.
+        for seed in range(1, 9):
+            self.job(VIOLATION, "among_unflushed_lines", "faulty", "--seed", str(seed),
+                     "--violations", "1", "--json", "report.json")
+            report = json.loads((self.top / "report.json").read_text())
+            self.assertLessEqual(report["images_distinct"], 12, f"seed {seed}")
+        self.job(OK, "among_unflushed_lines", "right", "--images", "40")
+
     def test_the_constructor_and_destructor_of_a_library(self):
         self.judge("in_a_destructor")
         early = f"env EARLY_POOL=FILE {self.programs[0]}"
