@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "crashkit/explain/finding.hpp"
+#include "crashkit/sim/crash_medium.hpp"
 
 namespace cinnabar::crash {
 
@@ -16,8 +17,9 @@ class FlushHistory {
              Site place);
     void note_acknowledgement(uint64_t sequence);
     // Names the flush or fence that is missing between the lost store of a finding and its
-    // surviving store, or the crash. It returns nothing if no flush or fence would help.
-    std::string what_is_missing(const explain::Finding& finding, const sim::PendingLines& pending,
+    // surviving store, a later store that is durable, or the crash. It returns nothing if no flush
+    // or fence would help.
+    std::string what_is_missing(const explain::Finding& finding, const sim::CrashMedium& medium,
                                 const explain::Names& name) const;
 
   private:

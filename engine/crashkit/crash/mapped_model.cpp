@@ -100,7 +100,7 @@ void MappedModel::apply_flush(const Event& event, Site place) {
 
 std::string MappedModel::what_is_missing(const explain::Finding& finding) const {
     if (!has_instructions_) return "";
-    return flushes_.what_is_missing(finding, medium_.pending(),
+    return flushes_.what_is_missing(finding, medium_,
                                     [this](Site place) { return text_of(place); });
 }
 

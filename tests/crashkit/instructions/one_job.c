@@ -385,6 +385,17 @@ static void among_unflushed_lines(void) {
     if (is_right) FENCE();
 }
 
+// The next operation flushes the job's line by chance, when the count is already durable.
+static void flushed_too_late(void) {
+    pool[kJob] = kContent;
+    pool[kCount] = 1;
+    FLUSH(&pool[kCount]);
+    FENCE();
+    pool[kJob + 1] = 1;
+    FLUSH(&pool[kJob]);
+    FENCE();
+}
+
 // clang-format off
 #define WAY(name) {#name, name}
 static const struct {
@@ -401,7 +412,7 @@ static const struct {
     WAY(after_many_stores), WAY(generated_code), WAY(flush_in_a_child), WAY(second_file),
     WAY(receive_into_the_file), WAY(written_to_the_file), WAY(spin_lock), WAY(libatomic),
     WAY(in_a_destructor), WAY(reopened_output), WAY(ordered_before_libpmem),
-    WAY(among_unflushed_lines)};
+    WAY(among_unflushed_lines), WAY(flushed_too_late)};
 // clang-format on
 
 static int check(void) {

@@ -76,6 +76,11 @@ class Ways(InstructionRun):
             self.assertIn("source: the acknowledgement comes before the clwb",
                           self.crash(VIOLATION, workload % "faulty", checker, *options))
 
+    def test_a_flush_after_a_later_durable_store_is_too_late(self):
+        # With one image at each crash point, the count is durable in the first one that fails.
+        report = self.job(VIOLATION, "flushed_too_late", "faulty", "--images", "1")
+        self.assertRegex(report, "source: a flush is missing after the store .* flushed_too_late")
+
     def test_unflushed_lines_do_not_hide_a_missing_fence_from_the_first_pass(self):
         # The count of images tells the pass: the first has at most 12 at each crash point.
         for seed in range(1, 9):
