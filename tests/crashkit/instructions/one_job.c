@@ -396,6 +396,18 @@ static void flushed_too_late(void) {
     FENCE();
 }
 
+// The C library fills that buffer with a system call of its own.
+static void stream_buffer_in_the_file(void) {
+    static char outside[64];
+    FILE* input = fopen("/dev/zero", "r");
+    FLUSH(&pool[kOtherLine]);
+    require(input != NULL &&
+                setvbuf(input, is_right ? outside : (char*)&pool[kOtherLine], _IOFBF, 64) == 0,
+            "setvbuf");
+    if (getc(input) == EOF) exit(0);
+    store_and_persist();
+}
+
 // clang-format off
 #define WAY(name) {#name, name}
 static const struct {
@@ -412,7 +424,7 @@ static const struct {
     WAY(after_many_stores), WAY(generated_code), WAY(flush_in_a_child), WAY(second_file),
     WAY(receive_into_the_file), WAY(written_to_the_file), WAY(spin_lock), WAY(libatomic),
     WAY(in_a_destructor), WAY(reopened_output), WAY(ordered_before_libpmem),
-    WAY(among_unflushed_lines), WAY(flushed_too_late)};
+    WAY(among_unflushed_lines), WAY(flushed_too_late), WAY(stream_buffer_in_the_file)};
 // clang-format on
 
 static int check(void) {

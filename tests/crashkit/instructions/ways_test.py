@@ -90,6 +90,12 @@ class Ways(InstructionRun):
             self.assertLessEqual(report["images_distinct"], 12, f"seed {seed}")
         self.job(OK, "among_unflushed_lines", "right", "--images", "40")
 
+    def test_a_system_call_that_the_tracing_has_broken_gives_no_verdict(self):
+        self.job(OK, "stream_buffer_in_the_file", "right")
+        for options in (), ("--printed-only",):
+            self.assertIn("failed with EFAULT",
+                          self.job(NO_VERDICT, "stream_buffer_in_the_file", "faulty", *options))
+
     def test_the_constructor_and_destructor_of_a_library(self):
         self.judge("in_a_destructor")
         early = f"env EARLY_POOL=FILE {self.programs[0]}"

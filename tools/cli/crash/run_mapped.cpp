@@ -35,6 +35,9 @@ constexpr std::chrono::milliseconds kMappedSearchTime(60'000);
 // It is less than the time that Docker leaves between SIGTERM and SIGKILL.
 constexpr std::chrono::seconds kSearchAfterSignal(8);
 constexpr const char* kLeftNote = "left.txt";  // the mark of the file at the end of the last run
+constexpr const char* kFailedCall =
+    "a system call of the workload failed with EFAULT, probably because the kernel cannot write to "
+    "the file's mapping while stores are traced; give that call other memory (setvbuf for stdio)";
 
 void clear(const Notes& notes) {
     std::error_code ignored;
@@ -181,6 +184,8 @@ class CommandTest {
             "two programs of the recovery command store to the image, and only one is traced";
         if (notes.read(kTogetherNote)) return fail(Errc::io, kTwoPrograms);
         if (const auto unseen = notes.read(kUnseenNote)) return fail(Errc::io, *unseen);
+        if (notes.read(kFailedCallNote))
+            return fail(Errc::io, "a system call of the traced recovery failed with EFAULT");
         const std::string untraced = notes.read(kSecondNote) ? kTwoPrograms
                                      : !recording->has_ended()
                                          ? "the recovery command called _exit, died or hung"
@@ -403,7 +408,12 @@ void add_remarks(const RunRequest& request, const MappedRecording& recording,
               "(fflush; python3 -u)");
 }
 
-// Without all flushes and stores, the images may be ones that no crash leaves.
+void remove_violations(const RunRequest& request) {
+    explain::remove_violations(request.image_folder(), ".image");
+    explain::remove_violations(request.page_folder(), ".html");
+}
+
+// For a recording that lacks flushes or stores, or that the tracing has changed.
 crash::Report report_without_verdict(const std::string& reason) {
     crash::Report report;
     crash::Violation& misuse = report.violations.emplace_back();
@@ -419,8 +429,7 @@ Result<crash::Report> test_file(const RunRequest& request) {
     const std::string left = request.notes().read(kLeftNote).value_or("");
     if (const auto begun = begin_run(request); !begun) return fail(begun.error());
     crash::FileBefore::forget(request.before_folder());
-    explain::remove_violations(request.image_folder(), ".image");
-    explain::remove_violations(request.page_folder(), ".html");
+    remove_violations(request);
     const crash::FileBefore before(request.file);
     const SideFiles side_files(request.file);
     const auto ending = record_workload(request, before);
@@ -428,15 +437,16 @@ Result<crash::Report> test_file(const RunRequest& request) {
     if (const auto usable = check_recorded(request, ending, recording); !usable)
         return fail(usable.error());
     const auto other_files = side_files.remark(request.notes().read(kPathNote).value_or(""));
-    auto report = search(request, recording);
+    const bool has_failed_call = request.notes().read(kFailedCallNote).has_value();
+    auto report =
+        has_failed_call ? report_without_verdict(kFailedCall) : search(request, recording);
     if (!report) return report;
-    if (const auto unseen = request.notes().read(kUnseenNote)) {
-        explain::remove_violations(request.image_folder(), ".image");
-        explain::remove_violations(request.page_folder(), ".html");
+    if (const auto unseen = request.notes().read(kUnseenNote); unseen && !has_failed_call) {
         if (report->clean())
             report->remarks.push_back({*unseen, "", 1});
         else
             report = report_without_verdict(*unseen);
+        remove_violations(request);
     }
     recording.remove();  // The copy of the file may need its space.
     report->workload_end = *ending;

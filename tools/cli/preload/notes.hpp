@@ -32,6 +32,8 @@ inline constexpr const char* kSecondNote = "second.txt";
 inline constexpr const char* kChildNote = "child.txt";
 // Why flushes or stores of the program may be missing from the recording.
 inline constexpr const char* kUnseenNote = "unseen.txt";
+// It exists if a system call has failed with EFAULT while stores were traced.
+inline constexpr const char* kFailedCallNote = "failed-call.txt";
 // These exist if the program has hardware transactions, and if it has made too many stores before
 // its first flush for all of them to be traced.
 inline constexpr const char* kTransactionsNote = "transactions.txt";

@@ -2,6 +2,8 @@
 
 #include <sys/single_threaded.h>
 
+#include <cerrno>
+
 #include "crashkit/crash/recording_lock.hpp"
 #include "fault_signal.hpp"
 #include "registers.hpp"
@@ -49,7 +51,7 @@ void InstructionTracer::guard() {
     const Foreign* foreign = Foreign::watched();
     if (!breakpoints_.has_flushes() || foreign == nullptr || foreign->has_given_up()) return;
     catch_faults();
-    is_guarding_ = true;
+    has_guarded_ = is_guarding_ = true;
     if (breakpoints_.has_transactions()) notes_.write(kTransactionsNote);
     breakpoints_.disable(Effect::non_temporal);
     if (!mappings_.guard([&](const auto& mapping) { return foreign->concerns(mapping); }))
@@ -72,6 +74,13 @@ void InstructionTracer::after_unguarded_stores(const std::string& place) {
 
 void InstructionTracer::doubt(const std::string& reason) {
     if (!reason.empty() && !std::exchange(has_doubt_, true)) notes_.write(kUnseenNote, reason);
+}
+
+// A system call that writes to a guarded mapping fails. Not all of them can be replaced, such as
+// the reads within stdio, but their error remains in errno until the thread's next traced step.
+void InstructionTracer::look_for_failed_call() {
+    if (errno == EFAULT && has_guarded_ && !std::exchange(has_failed_call_, true))
+        notes_.write(kFailedCallNote);
 }
 
 void InstructionTracer::after_mapping(void* at, size_t length, bool is_candidate) {
@@ -113,6 +122,7 @@ void InstructionTracer::after_making_executable(AddressRange range) {
 }
 
 void InstructionTracer::before_call(const crash::Call& call, const std::string& place) {
+    look_for_failed_call();
     is_on_disk_ = is_on_disk_.value_or(true) && call.is_sync();
     is_file_mapped_ = true;
     breakpoints_.scan_new_objects();
@@ -150,6 +160,7 @@ void InstructionTracer::after_call() {
 }
 
 void InstructionTracer::before_end() {
+    look_for_failed_call();
     if (!Foreign::watched()->active()) return;
     if (breakpoints_.scan_new_objects())
         doubt("a library with flush instructions was loaded unnoticed");
@@ -228,6 +239,7 @@ bool InstructionTracer::on_fault(const siginfo_t& signal, ucontext_t& context) {
     const RecordingLock lock;
     bool is_handled = true;
     const auto handle = [&] {
+        if (is_workload) look_for_failed_call();
         if (breakpoint == nullptr)
             is_handled = on_store(fault.begin, registers, is_workload);
         else

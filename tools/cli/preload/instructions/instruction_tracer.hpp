@@ -58,6 +58,7 @@ class InstructionTracer final : public crash::StoreTracer {
     void after_unguarded_stores(const std::string& place);
     void look_for_untraced_changes(const std::string& place);
     void doubt(const std::string& reason);
+    void look_for_failed_call();
 
     const Notes notes_;
     std::atomic<bool> is_file_mapped_ = false;
@@ -65,6 +66,8 @@ class InstructionTracer final : public crash::StoreTracer {
     Breakpoints breakpoints_;
     GuardedMappings mappings_;
     bool is_guarding_ = false;
+    bool has_guarded_ = false;
+    bool has_failed_call_ = false;
     InstructionPlaces places_;
     std::map<uintptr_t, std::optional<Instruction>> stores_;  // By their address.
     HeldStores held_;
