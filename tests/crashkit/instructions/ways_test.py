@@ -96,6 +96,11 @@ class Ways(InstructionRun):
             self.assertIn("failed with EFAULT",
                           self.job(NO_VERDICT, "stream_buffer_in_the_file", "faulty", *options))
 
+    def test_a_workload_that_replaces_the_preloaded_library_is_told_so(self):
+        report = self.job(IO, "store_and_persist", "right",
+                          program=f"env LD_PRELOAD= {self.programs[0]}")
+        self.assertIn("replaces LD_PRELOAD", report)
+
     def test_the_constructor_and_destructor_of_a_library(self):
         self.judge("in_a_destructor")
         early = f"env EARLY_POOL=FILE {self.programs[0]}"

@@ -312,7 +312,8 @@ Result<void> check_recorded(const RunRequest& request, const Result<std::string>
                 "the workload called neither libpmem nor msync with an address in '" +
                     request.file +
                     "', nor fsync after mapping it, and no flush instruction was seen there; or "
-                    "it is statically linked; --dir tests programs that use write");
+                    "it is statically linked, or replaces LD_PRELOAD instead of appending to it; "
+                    "--dir tests programs that use write");
 }
 
 Result<crash::Report> search(const RunRequest& request, const MappedRecording& recording) {
