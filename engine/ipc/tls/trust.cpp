@@ -1,6 +1,7 @@
 #include "ipc/tls/trust.hpp"
 
 #include <arpa/inet.h>
+#include <openssl/crypto.h>
 #include <openssl/sha.h>
 #include <sys/random.h>
 
