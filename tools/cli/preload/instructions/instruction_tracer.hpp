@@ -12,6 +12,8 @@
 // A process has one tracer, which is never destroyed.
 #pragma once
 
+#include <csignal>
+
 #include "breakpoints.hpp"
 #include "crashkit/crash/foreign.hpp"
 #include "guarded_mappings.hpp"
