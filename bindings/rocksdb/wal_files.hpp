@@ -38,7 +38,8 @@ template <class Call>
 IOStatus guarded(const Call& call) {
     IOStatus status;
     const Result<void> done = caught_any([&] { status = call(); });
-    return done ? std::move(status) : io_status_of(done.error());
+    if (!done) return io_status_of(done.error());
+    return status;
 }
 
 // An append stores to the pool's shared mapping, so it survives the process without a Flush.

@@ -194,6 +194,7 @@ int change_owner(int descriptor, uid_t user, gid_t group) {
     const auto now = File(descriptor, {}).status();
     if (now && now->st_uid == user && now->st_gid == group) return 0;
     static std::atomic<bool> is_allowed = false;
+    // NOLINTNEXTLINE(clang-analyzer-unix.StdCLibraryFunctions): the probe must change no file.
     if (!is_allowed) is_allowed = survives_filter([] { std::ignore = ::fchown(-1, 0, 0); });
     if (is_allowed) return ::fchown(descriptor, user, group);
     errno = EPERM;

@@ -56,6 +56,7 @@ uint64_t count_loads_and_unloads() {
 
 bool protect_pages(AddressRange range, int protection) {
     range.begin -= range.begin % format::kPageBytes;
+    // NOLINTNEXTLINE(clang-analyzer-security.MmapWriteExec): threads run the code being patched.
     return ::mprotect(range.pointer(), range.size(), protection) == 0;
 }
 
