@@ -91,7 +91,8 @@ class Search(Mapped):
     def test_the_last_crash_point_comes_before_the_depth_of_the_first(self):
         report = self.report(VIOLATION, ROUNDS, "! grep -q 3", "--violations", "1", "--fixes", "0")
         self.assertEqual(report["violations"][0]["crash_point"], 4)
-        self.assertLessEqual(report["images_distinct"], 3 * 8 + 1)
+        # The first pass has 8 sampled images, and 4 that lack a recent line.
+        self.assertLessEqual(report["images_distinct"], 3 * (8 + 4) + 1)
 
     def test_the_budget_ends_the_search_but_not_the_first_pass(self):
         report = self.report(OK, ROUNDS, "sleep 0.1", "--seconds", "1")
