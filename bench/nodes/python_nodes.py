@@ -16,7 +16,7 @@ TRANSACTIONS = 2000
 
 
 class Records(cnb.Participant):
-    name, keeps_records = "records", True
+    name, keeps_records, votes_early = "records", True, True
 
     def write(self, request: cnb.Request) -> None:
         with self.enter(request.tid) as work:

@@ -45,7 +45,7 @@ inline void check_flags(uint32_t flags, uint32_t highest) {
 static_assert(sizeof(cnb_create_options) == 32 && sizeof(cnb_open_options) == 64 &&
                   sizeof(cnb_append_options) == 32 && sizeof(cnb_stream_state) == 104 &&
                   sizeof(cnb_record) == 56 && sizeof(cnb_written) == 64 &&
-                  sizeof(cnb_participant_options) == 64 && sizeof(cnb_node_options) == 72 &&
+                  sizeof(cnb_participant_options) == 72 && sizeof(cnb_node_options) == 72 &&
                   sizeof(cnb_crash_test) == 88 && sizeof(cnb_restore_options) == 40 &&
                   sizeof(cnb_restore_point_options) == 32,
               "old programs state these sizes: take them still, and touch nothing behind");
@@ -75,14 +75,14 @@ inline const T& options_of(const T* stated) {
     return *stated;
 }
 
-// The same for a struct that has grown from `old_size`. The fields that a caller lacks are 0.
-template <class T>
-T grown_options_of(const T* stated, size_t old_size) {
+// The same for a struct that has grown from these sizes. The fields that a caller lacks are 0.
+template <class T, class... Sizes>
+T grown_options_of(const T* stated, Sizes... old_sizes) {
     size_t size = 0;
     if (stated != nullptr) std::memcpy(&size, stated, sizeof size);
-    if (size != old_size) return options_of(stated);
+    if (((size != old_sizes) && ...)) return options_of(stated);
     T options = {};
-    std::memcpy(&options, stated, old_size);
+    std::memcpy(&options, stated, size);
     return options;
 }
 

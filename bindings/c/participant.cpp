@@ -40,8 +40,10 @@ class BeingTold {
     const BeingTold* const outer_ = std::exchange(innermost, this);
 };
 
-bool is_vote(int32_t vote) {
-    return vote >= CNB_VOTE_READ_ONLY && vote <= CNB_VOTE_ABORT;
+std::optional<Vote> vote_from(int32_t vote) {
+    if (vote == CNB_VOTE_NONE) return Vote::none;
+    if (vote < CNB_VOTE_READ_ONLY || vote > CNB_VOTE_ABORT) return {};
+    return static_cast<Vote>(vote);
 }
 
 cnb_written written_for_c(const Written& written, size_t size) {
@@ -113,11 +115,12 @@ Result<void> Participant::recover(Replay& replay) {
 }
 
 std::optional<Vote> Participant::vote(const Question& question) {
+    if (question.is_early() && callbacks_.votes_early == 0) return Vote::none;
     if (callbacks_.vote == nullptr) return Service::vote(question);
     Lent<HeldQuestion, cnb_question> lent(question);
     const InCallback inside(InCallback::a_node);
     const int32_t vote = callbacks_.vote(callbacks_.context, tid_for_c(question.tid()), lent.get());
-    if (is_vote(vote)) return static_cast<Vote>(vote);
+    if (const std::optional<Vote> valid = vote_from(vote)) return valid;
     if (vote != CNB_VOTE_LATER)
         throw std::runtime_error(std::to_string(vote) + " is not a valid vote");
     lent.leave_to_callee();
@@ -137,7 +140,8 @@ int32_t cnb_participant_open(const cnb_participant_options* options,
     return guarded([&] {
         cnb_participant*& place = place_for(participant);
         const cnb_participant_options stated =
-            grown_options_of(options, offsetof(cnb_participant_options, recover_in_pieces));
+            grown_options_of(options, offsetof(cnb_participant_options, recover_in_pieces),
+                             offsetof(cnb_participant_options, votes_early));
         make_handle<HeldParticipant>(place, nullptr, std::make_shared<Participant>(stated));
     });
 }
@@ -245,10 +249,15 @@ int32_t cnb_question_append(cnb_question* question, const void* data, size_t len
 int32_t cnb_question_answer(cnb_question* question, int32_t vote) {
     return guarded([&] {
         const Question asked = Pin<HeldQuestion>(question)->value;
-        if (!is_vote(vote)) refuse_argument("vote", "is not a valid vote");
+        const std::optional<Vote> valid = vote_from(vote);
+        if (!valid) refuse_argument("vote", "is not a valid vote");
         retire(question);
-        asked.answer(static_cast<Vote>(vote));
+        asked.answer(*valid);
     });
+}
+
+int32_t cnb_question_is_early(cnb_question* question, uint32_t* is_early) {
+    return guarded([&] { give(is_early, Pin<HeldQuestion>(question)->value.is_early()); });
 }
 
 }  // extern "C"

@@ -10,7 +10,7 @@ namespace cinnabar::c {
 
 namespace {
 
-static_assert(sizeof(cnb_rpc_options) == 136, "old programs state this size");
+static_assert(sizeof(cnb_rpc_options) == 160, "old programs state this size");
 
 using std::chrono::milliseconds;
 
@@ -58,6 +58,12 @@ Certificates certificates_of(const cnb_certificates& files) {
             text_or_empty(files.key)};
 }
 
+std::optional<EarlyVote> early_vote_from(uint64_t when) {
+    if (when > CNB_EARLY_VOTE_ALWAYS) refuse_argument("early_vote", "is not a valid constant");
+    if (when == CNB_EARLY_VOTE_DEFAULT) return {};
+    return static_cast<EarlyVote>(when - CNB_EARLY_VOTE_OFF);
+}
+
 RpcOptions rpc_options_of(const cnb_rpc_options& stated) {
     check_flags(stated.flags, CNB_RPC_PEERS_ONLY);
     RpcOptions options{.plain_text = (stated.flags & CNB_RPC_PLAIN_TEXT) != 0,
@@ -72,6 +78,10 @@ RpcOptions rpc_options_of(const cnb_rpc_options& stated) {
     if (const auto& [authority, certificate, key] = stated.certificates;
         authority != nullptr || certificate != nullptr || key != nullptr)
         options.certificates = certificates_of(stated.certificates);
+    options.early_vote = early_vote_from(stated.early_vote);
+    for (const auto& one : list_of(stated.early_votes, stated.early_vote_count, "early_votes"))
+        if (const std::optional<EarlyVote> when = early_vote_from(one.when))
+            options.early_votes[given(one.handler, "handler")] = *when;
     take(options.payload_bytes_max, stated.payload_bytes_max);
     if (stated.etcd_endpoints == nullptr) return options;
     EtcdOptions& etcd = options.etcd.emplace();
@@ -147,7 +157,7 @@ int32_t cnb_rpc_open(const char* path, const cnb_node_options* options, const cn
     return guarded([&] {
         cnb_node*& place = place_for(node);
         check_only_library();
-        const cnb_rpc_options& stated = options_of(rpc);
+        const cnb_rpc_options stated = grown_options_of(rpc, offsetof(cnb_rpc_options, early_vote));
         NodeOptions own;
         if (stated.on_notice != nullptr)
             own.on_notice = [stated](const std::string& what) {

@@ -19,10 +19,9 @@ struct Call {
     commit::CallTag tag;
     std::chrono::milliseconds time_left{0};  // Until the transaction's deadline.
     uint64_t key = 0;
-    uint64_t began_us = 0;        // See Branch::began_us.
-    bool is_owned_here = false;   // This is for the caller, and is not carried.
-    bool is_likely_only = false;  // See only_calls.hpp.
-    bool has_conflicts = false;   // See CallNeighbours.
+    uint64_t began_us = 0;       // See Branch::began_us.
+    bool is_owned_here = false;  // This is for the caller, and is not carried.
+    bool has_conflicts = false;  // See CallNeighbours.
     // The same as `time_left`, on this node's clock. It is not carried.
     std::chrono::steady_clock::time_point deadline = {};
 };

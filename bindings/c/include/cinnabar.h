@@ -39,7 +39,7 @@ extern "C" {
 
 // --- versions, errors, handles ------------------------------------------------------------------
 
-#define CNB_ABI_VERSION 14
+#define CNB_ABI_VERSION 15
 // Of the library that runs: it has all that a header of this version or an earlier one names.
 uint32_t cnb_abi_version(void);
 const char* cnb_version(void);  // such as "0.3.0"
@@ -397,6 +397,7 @@ enum {
     CNB_VOTE_RECOVERABLE,
     CNB_VOTE_ABORT,
     CNB_VOTE_LATER,  // by cnb_question_answer
+    CNB_VOTE_NONE,   // It defers an early vote. Since ABI version 15.
 };
 enum { CNB_UNDECIDED, CNB_COMMITTED, CNB_ABORTED };
 enum { CNB_ENDING_BEGINS, CNB_ENDING_COMMITTED, CNB_ENDING_ABORTED, CNB_ENDING_LOST };
@@ -426,6 +427,9 @@ typedef struct cnb_participant_options {
     // An alternative to `recover`, which must then be NULL. The checkpoint is not loaded: read it
     // with cnb_replay_next_checkpoint_piece. Since ABI version 4.
     int32_t (*recover_in_pieces)(void* context, cnb_replay* replay);
+    // Unless it is 0, `vote` may also be called when a handler returns, and again after each further
+    // call of the transaction. It tells those by cnb_question_is_early. Since ABI version 15.
+    uint64_t votes_early;
 } cnb_participant_options;
 
 int32_t cnb_participant_open(const cnb_participant_options* options, cnb_participant** participant);
@@ -465,6 +469,8 @@ int32_t cnb_replay_next_checkpoint_piece(cnb_replay* replay, cnb_bytes* piece);
 int32_t cnb_question_append(cnb_question* question, const void* data, size_t length, uint16_t kind,
                             uint64_t* lsn);
 int32_t cnb_question_answer(cnb_question* question, int32_t vote);
+// Question::is_early, since ABI version 15.
+int32_t cnb_question_is_early(cnb_question* question, uint32_t* is_early);
 
 // --- logged state (cinnabar/logged_state.hpp; since ABI version 5) ------------------------------
 

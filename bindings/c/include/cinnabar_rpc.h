@@ -35,6 +35,14 @@ enum {
     CNB_RPC_PEERS_ONLY = 4,
 };
 
+// EarlyVote in cinnabar/vote.hpp, since ABI version 15. The default is CNB_EARLY_VOTE_LEAF, and on
+// a disk CNB_EARLY_VOTE_OFF.
+enum { CNB_EARLY_VOTE_DEFAULT, CNB_EARLY_VOTE_OFF, CNB_EARLY_VOTE_LEAF, CNB_EARLY_VOTE_ALWAYS };
+typedef struct cnb_early_vote {
+    const char* handler;
+    uint64_t when;  // CNB_EARLY_VOTE_*. The default is that of the node.
+} cnb_early_vote;
+
 // RpcOptions.
 typedef struct cnb_rpc_options {
     size_t size;
@@ -52,6 +60,11 @@ typedef struct cnb_rpc_options {
     // It takes the place of cnb_node_options::on_notice.
     void (*on_notice)(void* context, const char* what);
     void* context;
+    // These three exist since ABI version 15. A participant of cnb_participant_open() defers an
+    // early vote unless it has `votes_early`.
+    uint64_t early_vote;  // CNB_EARLY_VOTE_*
+    const cnb_early_vote* early_votes;
+    size_t early_vote_count;
 } cnb_rpc_options;
 
 // RpcNode::open; without a path, RpcNode::open_without_log. The node takes all calls of cinnabar.h.

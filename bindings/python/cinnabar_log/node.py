@@ -179,7 +179,7 @@ class _Callbacks:
         if one.role == "two_phase":
             check_callback(one.vote, self._name_of("vote"))
         return _native.participant_open(one.name, choice("role", one.role, get_args(Role)),
-                                        one.keeps_records, self)
+                                        one.keeps_records, one.votes_early, self)
 
     def _name_of(self, method: str) -> str:
         return f"{method}() of '{self.participant.name}'"
@@ -197,9 +197,9 @@ class _Callbacks:
             return _FAILED
         return 0
 
-    def vote(self, tid: Any, question: _native.Handle) -> int:
+    def vote(self, tid: Any, question: _native.Handle, is_early: bool) -> int:
         try:
-            vote = self.participant.vote(Question(question, Tid(*tid)))
+            vote = self.participant.vote(Question(question, Tid(*tid), is_early))
             if not isinstance(vote, Vote):
                 check_result(vote, self._name_of("vote"))
                 raise TypeError(f"vote() of '{self.participant.name}' gave {vote!r}, not a Vote")

@@ -41,6 +41,7 @@ class Vote(enum.Enum):
     RECOVERABLE = 3  #: it can go either way, also after a crash
     ABORT = 4
     LATER = 5        #: by Question.answer
+    NONE = 6         #: It defers an early vote, and is asked again.
 
 
 class Outcome(enum.Enum):
@@ -90,8 +91,10 @@ class Work(Closing):
 class Question:
     """May this transaction commit? One that nobody answers ends it at its deadline."""
 
-    def __init__(self, handle: _native.Handle, tid: Tid) -> None:
+    def __init__(self, handle: _native.Handle, tid: Tid, is_early: bool = False) -> None:
         self._handle, self.tid = handle, tid
+        #: A handler has returned, and the transaction may go on. See Participant.votes_early.
+        self.is_early = is_early
 
     def append(self, record: Buffer, kind: int = 0) -> int:
         """For who writes nothing until he is asked."""
@@ -160,6 +163,9 @@ class Participant(abc.ABC):
     name: str  #: its own for ever: by it the log knows its records
     role: Role = "two_phase"
     keeps_records = False
+    #: If it is true, vote() may also be called when a handler returns, and again after each further
+    #: call of the transaction. Question.is_early tells those calls, and Vote.NONE defers the vote.
+    votes_early = False
     _cinnabar_handle: _native.Handle | None = None
     _cinnabar_missed_an_end = False
 

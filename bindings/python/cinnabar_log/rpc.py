@@ -4,12 +4,12 @@ import functools
 import os
 import weakref
 from collections.abc import Iterable, Mapping
-from typing import Any, NamedTuple, cast
+from typing import Any, Literal, NamedTuple, cast, get_args
 
 from . import _native
 from ._awaiting import wait
 from ._callbacks import check_callback, is_async
-from ._common import Buffer, Closing, Path, milliseconds, wait_in_slices
+from ._common import Buffer, Closing, Path, choice, milliseconds, wait_in_slices
 from ._leading import Leader, resign
 from .errors import InvalidArgument
 from .handlers import (NO_TID, AsyncHandler, Handler as Handler, LoopHandler, prepare_handlers,
@@ -19,6 +19,7 @@ from .node import AnyParticipant, Node
 from .participant import AnyTid
 
 _PLAIN_TEXT, _CANNOT_COORDINATE, _PEERS_ONLY = 1, 2, 4
+EarlyVote = Literal["off", "leaf", "always"]
 
 
 class Certificates(NamedTuple):
@@ -55,13 +56,21 @@ def _texts(texts: str | Iterable[str]) -> list[str]:
     return [texts] if isinstance(texts, str) else list(texts)
 
 
+def _early_vote(option: str, when: EarlyVote | None) -> int:
+    return 0 if when is None else 1 + choice(option, when, get_args(EarlyVote))
+
+
 class RpcNode(Node):
     """A Node that serves calls and makes them. It takes Node's arguments too. Closing it waits for
     the handlers that are running. It raises ImportError if the package was built without RPC.
 
     `peers` are the addresses that it calls, and each selects a link: "tcp://host:port",
     "ipc:///path", "ucx://host:port", or "host:port" for gRPC. It needs `certificates`, or else
-    `plain_text` between processes of one machine. The other options are those of RpcOptions."""
+    `plain_text` between processes of one machine.
+
+    `early_vote` says when the node votes on its replies, and `early_votes` says it for handlers by
+    their names. The default is "leaf", and on a disk "off". The other options are those of
+    RpcOptions."""
 
     def __init__(self, path: Path | None, participants: Iterable[AnyParticipant] = (), *,
                  peers: str | Iterable[str] = (), plain_text: bool = False,
@@ -69,7 +78,8 @@ class RpcNode(Node):
                  peer_identities: Mapping[str, str] | None = None,
                  revocation_list: Path | None = None, can_coordinate: bool = True,
                  peers_only: bool = False, payload_bytes_max: int = 64 << 20,
-                 ucx_transports: str = "", **node_options: Any) -> None:
+                 ucx_transports: str = "", early_vote: EarlyVote | None = None,
+                 early_votes: Mapping[str, EarlyVote] | None = None, **node_options: Any) -> None:
         addresses, identities = _texts(peers), dict(peer_identities or {})
         if unknown := identities.keys() - addresses:
             raise InvalidArgument(f"peer_identities names {min(unknown)!r}, which is not in peers")
@@ -85,7 +95,9 @@ class RpcNode(Node):
             tuple(map(_encoded, certificates)), _encoded(revocation_list),
             (None if etcd is None else ",".join(_texts(etcd.endpoints)), etcd_or_none.prefix,
              tuple(map(_encoded, etcd_or_none.certificates)), milliseconds(etcd_or_none.timeout)),
-            payload_bytes_max, ucx_transports)
+            payload_bytes_max, ucx_transports, _early_vote("early_vote", early_vote),
+            [(name, _early_vote(f"early_votes[{name!r}]", when))
+             for name, when in dict(early_votes or {}).items()])
         super().__init__(path, participants, **node_options)
 
     def _open_native(self, path: bytes | None, arguments: tuple[Any, ...]) -> _native.Handle:

@@ -25,7 +25,10 @@ int32_t recover(void* context, cnb_replay* replay) {
 }
 int32_t vote(void* context, cnb_tid tid, cnb_question* question) {
     return called_back_whole([&] {
-        return call_python(object_at(context).attr("vote"), tid_of(tid), Handle::make(question))
+        uint32_t is_early = 0;
+        check(cnb_question_is_early(question, &is_early));
+        return call_python(object_at(context).attr("vote"), tid_of(tid), Handle::make(question),
+                           is_early != 0)
             .cast<int32_t>();
     });
 }
@@ -115,7 +118,7 @@ NodeArguments::NodeArguments(const py::tuple& stated) try : log_(open_options_of
 
 void add_participant(py::module_& module) {
     module.def("participant_open", [](const std::string& name, uint32_t role, bool keeps_records,
-                                      const py::object& callbacks) {
+                                      bool votes_early, const py::object& callbacks) {
         const cnb_participant_options options{.size = sizeof options,
                                               .name = c_text(name),
                                               .role = role,
@@ -124,7 +127,8 @@ void add_participant(py::module_& module) {
                                               .vote = vote,
                                               .end = end,
                                               .context = callbacks.ptr(),
-                                              .recover_in_pieces = recover};
+                                              .recover_in_pieces = recover,
+                                              .votes_early = votes_early};
         cnb_participant* participant = nullptr;
         check(cnb_participant_open(&options, &participant));
         return Handle::make(participant, callbacks);

@@ -56,11 +56,16 @@ py::object open_rpc_node(const Text& path, const py::tuple& node,
                          const Files& certificates, const Text& revocation_list,
                          const std::tuple<Text, Text, Files, uint32_t>& etcd,
                          uint64_t payload_bytes_max, const Text& ucx_transports,
+                         uint32_t early_vote,
+                         const std::vector<std::pair<std::string, uint32_t>>& early_votes,
                          const py::list& handlers) {
     std::vector<cnb_peer> c_peers;
     c_peers.reserve(peers.size());
     for (const auto& [address, identity] : peers)
         c_peers.push_back({c_text(address), text_or_null(identity)});
+    std::vector<cnb_early_vote> c_early_votes;
+    c_early_votes.reserve(early_votes.size());
+    for (const auto& [name, when] : early_votes) c_early_votes.push_back({c_text(name), when});
     const auto& [endpoints, prefix, etcd_files, etcd_timeout_ms] = etcd;
     const cnb_rpc_options rpc{.size = sizeof rpc,
                               .peers = c_peers.data(),
@@ -75,7 +80,10 @@ py::object open_rpc_node(const Text& path, const py::tuple& node,
                               .payload_bytes_max = payload_bytes_max,
                               .ucx_transports = text_or_null(ucx_transports),
                               .on_notice = nullptr,  // The node's options have it.
-                              .context = nullptr};
+                              .context = nullptr,
+                              .early_vote = early_vote,
+                              .early_votes = c_early_votes.data(),
+                              .early_vote_count = c_early_votes.size()};
     const NodeArguments arguments(node);
     cnb_node* opened = nullptr;
     blocking(PLUGIN(cnb_rpc_open), text_or_null(path), arguments.options(), &rpc, &opened);

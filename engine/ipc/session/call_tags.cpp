@@ -14,10 +14,10 @@ Result<void> CallTags::check_process() const {
     return fail(Errc::forked, "the node belongs to the parent process: open a new one");
 }
 
-Result<TaggedCall> CallTags::begin(const Tid& tid, const Peer& callee, const Lineage* lineage,
-                                   std::string_view method) const {
+Result<TaggedCall> CallTags::begin(const Tid& tid, const Peer& callee,
+                                   const Lineage* lineage) const {
     return manager_->remote()
-        .make_call(tid, callee.life, callee.can_coordinate, method)
+        .make_call(tid, callee.life, callee.can_coordinate)
         .map([&](node::Call call) {
             // A conflict is likely then, and a probe would report it a millisecond late.
             call.has_conflicts |= manager_->deadlocks().has_waiters();
@@ -97,11 +97,10 @@ Result<Work> CallTags::enter_standing(const NodeLife& caller, uint64_t session) 
 }
 
 // A node does not prepare for a coordinator that it cannot ask, and that does not know its address.
-EarlyVote CallTags::early_vote(const commit::CallTag& call, std::string_view method,
-                               bool is_likely_only) const {
+EarlyVote CallTags::early_vote(const commit::CallTag& call, std::string_view method) const {
     const bool is_linked =
         call.coordinator == call.caller || peers_.find(call.coordinator.node).has_value();
-    return is_linked ? early_votes_(method, is_likely_only) : EarlyVote::off;
+    return is_linked ? early_votes_(method) : EarlyVote::off;
 }
 
 bool CallTags::encode_reply(const Tid& tid, const commit::ReplyTag& reply, ProtoWriter& out) const {

@@ -14,7 +14,7 @@ namespace cinnabar::ipc {
 
 class CallTags final : private HandlerTurns::Host {
   public:
-    using EarlyVotes = std::function<EarlyVote(std::string_view method, bool is_likely_only)>;
+    using EarlyVotes = std::function<EarlyVote(std::string_view method)>;
 
     explicit CallTags(Peers& peers) : peers_(peers) {}
     void open(node::Manager& manager, EarlyVotes early_votes) {
@@ -28,8 +28,8 @@ class CallTags final : private HandlerTurns::Host {
     // --- At the caller ---
 
     // Without a lineage, it is that of the calling thread. Errors: as Remote::make_call.
-    Result<TaggedCall> begin(const Tid& tid, const Peer& callee, const Lineage* lineage = nullptr,
-                             std::string_view method = {}) const;
+    Result<TaggedCall> begin(const Tid& tid, const Peer& callee,
+                             const Lineage* lineage = nullptr) const;
     // Call it once after begin(), with the reply's tag if one has arrived. It does not block.
     void end(const TaggedCall& call, std::optional<std::string_view> reply) const;
     // The same, where a reply is given only during Peers::during or a call of the Peers::Host.
@@ -48,8 +48,7 @@ class CallTags final : private HandlerTurns::Host {
     bool on_turns(NodeId from, std::string_view bytes) const;
     // Errors: ended (the session).
     Result<Work> enter_standing(const NodeLife& caller, uint64_t session) const;
-    EarlyVote early_vote(const commit::CallTag& call, std::string_view method,
-                         bool is_likely_only = false) const;
+    EarlyVote early_vote(const commit::CallTag& call, std::string_view method) const;
     // Returns false if the tag is too long to be sent.
     bool encode_reply(const Tid& tid, const commit::ReplyTag& reply, ProtoWriter& out) const;
 

@@ -31,8 +31,7 @@ void adopt_deadline(Branch& branch, Time now, std::chrono::milliseconds time_lef
 
 // --- Calls --------------------------------------------------------------------------------------
 
-Result<Call> Remote::make_call(const Tid& tid, const NodeLife& callee, bool can_coordinate,
-                               std::string_view method) {
+Result<Call> Remote::make_call(const Tid& tid, const NodeLife& callee, bool can_coordinate) {
     const OnMemoryShortage waits(OnMemoryShortage::wait);
     std::lock_guard lock(to_.mutex.of(tid));
     Branch* branch = to_.table.find_short(tid);
@@ -44,14 +43,11 @@ Result<Call> Remote::make_call(const Tid& tid, const NodeLife& callee, bool can_
         tag = answer.tag;
         branch = &to_.table.branch(tid);
     }
-    const bool is_likely_only =
-        branch->has_owner && only_calls_.on_call(branch->calls_seen, method) && !method.empty();
     return Call{*tag,
                 to_.timers.time_left(branch->timers),
                 key_of(*branch, to_.self(), to_.transport),
                 branch->began_us,
                 branch->has_owner,
-                is_likely_only,
                 branch->has_conflicts,
                 branch->timers.deadline()};
 }

@@ -1,8 +1,7 @@
 // What a node's transactions have to do with other nodes. The transport calls this class for each
 // call, reply and message, and when a session begins or ends.
 //
-// Owns the table of peers, and the prediction of calls. Any thread may call any method, without the
-// node's mutex.
+// Owns the table of peers. Any thread may call any method, without the node's mutex.
 #pragma once
 
 #include <chrono>
@@ -28,10 +27,7 @@ class Remote {
     Seniority seniority(const Tid& tid);
 
     // Registers an outgoing call. Errors: ended, not_found, aborted (a node has restarted).
-    Result<Call> make_call(const Tid& tid, const NodeLife& callee, bool can_coordinate,
-                           std::string_view method = {});
-    // The owner asks for a commit. The caller holds the mutex of its shard.
-    void on_commit(const Branch& branch) { only_calls_.on_commit(branch.calls_seen); }
+    Result<Call> make_call(const Tid& tid, const NodeLife& callee, bool can_coordinate);
     // Keeps the transaction from committing while a call waits to be sent, until release(). The
     // result has no tag. Errors: ended, not_found.
     Result<Call> hold(const Tid& tid);
@@ -90,7 +86,6 @@ class Remote {
     const RestoreCheck& restore_check_;
     TidAllocator& tids_;
     const LeafPath leaf_path_{driver_};
-    OnlyCalls only_calls_;
     PeerTable peers_;
 };
 

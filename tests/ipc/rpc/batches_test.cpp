@@ -9,9 +9,9 @@ namespace {
 class OnADisk : public Rpc {};
 INSTANTIATE_TEST_SUITE_P(Ipc, OnADisk, testing::Values(log_test::kPage), log_test::medium_name);
 
-TEST_P(OnADisk, AVoteRidesOnTheReplyOnlyWhileTransactionsMakeOneCall) {
-    const auto server = start({}), strict = start({}, {.early_vote = EarlyVote::off});
-    const auto client = start({server.get(), strict.get()});
+TEST_P(OnADisk, AVoteRidesOnTheReplyOnlyIfTheProgramHasAskedForIt) {
+    const auto server = start({}), eager = start({}, {.early_votes = {{"put", EarlyVote::leaf}}});
+    const auto client = start({server.get(), eager.get()});
     if (!node::Manager::behind(server->rpc->node()).node_log().is_on_disk())
         GTEST_SKIP() << "the folder is on no disk";
     const auto prepare_requests = [&](const Member& callee, int calls) {
@@ -25,12 +25,9 @@ TEST_P(OnADisk, AVoteRidesOnTheReplyOnlyWhileTransactionsMakeOneCall) {
         must(transaction.commit());
         return sent() - before;
     };
-    for (int count = 0; count < node::OnlyCalls::kCommitsNeeded; ++count)
-        ASSERT_EQ(prepare_requests(*server, 1), 1U);
-    EXPECT_EQ(prepare_requests(*server, 1), 0U);
-    EXPECT_EQ(prepare_requests(*strict, 1), 1U);
-    EXPECT_EQ(prepare_requests(*server, 2), 1U);
-    EXPECT_EQ(prepare_requests(*server, 1), 1U);
+    for (int count = 0; count < 100; ++count) ASSERT_EQ(prepare_requests(*server, 1), 1U) << count;
+    EXPECT_EQ(prepare_requests(*eager, 1), 0U);
+    EXPECT_EQ(prepare_requests(*eager, 2), 0U);
 }
 
 TEST_P(OnADisk, ConcurrentTransfersAllCommit) {

@@ -14,7 +14,7 @@ SimulatedNode::SimulatedNode(SessionNetwork& network, Cluster& cluster, Member& 
       member_(member),
       peers_(std::make_shared<ipc::Peers>(static_cast<ipc::Peers::Host&>(*this))) {
     const Options& options = network.options;
-    tags_.open(member.manager(), [&](std::string_view, bool) { return options.early_vote; });
+    tags_.open(member.manager(), [&](std::string_view) { return options.early_vote; });
     server_.open(*this);
     (void)server_.add_handler("job", RpcAsyncHandler(std::bind_front(&SimulatedNode::serve, this)));
     peers_->open(

@@ -60,9 +60,8 @@ struct GrpcOptions {
     // transactions of nodes that cannot. False: another one decides for its own, too.
     bool can_coordinate = true;
     // When it votes on the replies to calls that it serves; and of some of them, by the handler's
-    // name or gRPC's path ("/package.Service/Method"). The default is `leaf`. On a disk it is
-    // `off`, except for a call by name that the owner expects to be the only one of its
-    // transaction.
+    // name or gRPC's path ("/package.Service/Method"). The default is `leaf`, and on a disk `off`.
+    // A server that has voted keeps its locks until it learns the outcome, even past the deadline.
     std::optional<EarlyVote> early_vote = {};
     std::map<std::string, EarlyVote, std::less<>> early_votes = {};
     // It connects to no address that it hears of: all that it has to say to other nodes than its
