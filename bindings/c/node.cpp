@@ -18,6 +18,8 @@ void take_node_options(NodeOptions& options, const cnb_node_options& stated) {
     options.log = open_options_of(stated.log, InCallback::a_node);
     take(options.id.value, stated.id);
     take(options.deadline, stated.deadline_ms);
+    if (stated.lock_timeout_ms != 0)
+        options.lock_timeout.emplace(std::min<uint64_t>(stated.lock_timeout_ms, INT64_MAX));
     if (stated.on_alarm != nullptr)
         options.on_alarm = [stated](const std::string& what) {
             const InCallback inside(InCallback::a_node);
@@ -42,7 +44,8 @@ constinit const Kind HeldNode::kKind{.name = "node", .has_threads = true};
 
 void open_node(const cnb_node_options* given, NodeOptions options, cnb_node*& place,
                const std::function<void(const NodeOptions&, HeldNode&)>& open) {
-    const cnb_node_options stated = grown_options_of(given, offsetof(cnb_node_options, on_notice));
+    const cnb_node_options stated = grown_options_of(given, offsetof(cnb_node_options, on_notice),
+                                                     offsetof(cnb_node_options, lock_timeout_ms));
     take_node_options(options, stated);
     auto held = std::make_unique<HeldNode>();
     try {

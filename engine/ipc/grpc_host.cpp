@@ -13,7 +13,8 @@ Result<std::optional<GrpcHost::Outgoing>> NodeForGrpc::begin_call(const std::str
     if (!peer)
         return fail(Errc::unavailable,
                     "no node answers at " + address + peers_.last_failure(address));
-    return tags_.begin(tid, *peer).map([](const TaggedCall& call) {
+    // An interceptor cannot tell whether the caller will block.
+    return tags_.begin(tid, *peer, tags_.this_thread()).map([](const TaggedCall& call) {
         ProtoWriter tag;
         encode(call, tag);
         return std::optional(Outgoing{call, std::string(tag.view())});

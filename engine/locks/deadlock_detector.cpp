@@ -1,7 +1,6 @@
 #include "locks/deadlock_detector.hpp"
 
 #include <algorithm>
-#include <tuple>
 #include <utility>
 
 #include "base/check.hpp"
@@ -13,6 +12,9 @@ namespace {
 
 // The waits that begin within this time share their searches, and short ones cause no message.
 constexpr std::chrono::microseconds kSearchDelay{200};
+// The requests that become overdue within this time share a review.
+constexpr std::chrono::milliseconds kReviewDelay{5};
+constexpr std::chrono::milliseconds kLockTimeoutMax = std::chrono::hours(24 * 365);
 
 std::chrono::microseconds repeat_interval_of(const LockQueue::Waiter& waiter) {
     constexpr std::chrono::milliseconds kShortest{10};
@@ -20,6 +22,16 @@ std::chrono::microseconds repeat_interval_of(const LockQueue::Waiter& waiter) {
 }
 
 }  // namespace
+
+DeadlockDetector::DeadlockDetector(NodeId self, Host& host, Executor& executor, bool searches,
+                                   std::optional<std::chrono::milliseconds> lock_timeout)
+    : self_(self),
+      host_(host),
+      executor_(executor),
+      searches_(searches),
+      lock_timeout_(lock_timeout ? std::optional(std::clamp(*lock_timeout, {}, kLockTimeoutMax))
+                                 : std::nullopt),
+      chaser_(self, *this) {}
 
 void DeadlockDetector::receive(NodeId from, LockProbe probe) {
     const OnMemoryShortage waits(OnMemoryShortage::wait);
@@ -32,7 +44,8 @@ void DeadlockDetector::report(NodeCounters& counters) const {
     counters.lock_requests_waiting = waiting_.size();
     counters.deadlocks = {{"cycle", victims_of_cycles_},
                           {"wait_die", victims_of_wait_die_},
-                          {"turns", victims_of_turns_}};
+                          {"turns", victims_of_turns_},
+                          {"timeout", victims_of_timeout_}};
     wait_times_.report(counters.lock_waits);
 }
 
@@ -56,9 +69,11 @@ std::map<Tid, std::vector<TransactionStatus::LockWait>> DeadlockDetector::waits(
 
 void DeadlockDetector::on_wait(LockQueue::Waiter& waiter) {
     const Waiting waiting{&waiter, draw_number(), executor_.now(),
-                          waiter.blocks_thread && executor_.is_in_loop()};
+                          waiter.blocks_thread && executor_.is_in_loop(),
+                          executor_.is_own_thread()};
     waiting_.emplace(waiter.age.tid, waiting);
     has_waiters_ = true;
+    if (lock_timeout_) schedule_review(waiting.since + *lock_timeout_);
     if (!searches_) return;
     schedule_repeat(waiting, waiting.since);
     if (waiter.handler != nullptr) return;
@@ -97,6 +112,10 @@ std::vector<EdgeChaser::Request> DeadlockDetector::requests_of(const Tid& tid) {
         requests.push_back({entry->second.number, waiter.age, waiter.table.holders_for(waiter)});
     }
     return requests;
+}
+
+std::chrono::milliseconds DeadlockDetector::idle_time_of(const Tid& tid) {
+    return waiting_.contains(tid) ? std::chrono::milliseconds() : host_.idle_time_of(tid);
 }
 
 bool DeadlockDetector::try_abort(const Tid& tid, uint64_t request, const std::string& why) {
@@ -148,58 +167,91 @@ void DeadlockDetector::repeat() {
             due_.emplace(holder.tid, holder);
     }
     run_searches();
-    std::erase_if(lost_trails_, [this](const auto& trail) {
-        return waiting_.empty() || trail.second.last_report < last_repeat_;
-    });
+    wait_die_.forget_before(waiting_.empty() ? Time::max() : last_repeat_);
     last_repeat_ = now;
-    apply_wait_die(now);
+    review();
     const Time end = executor_.now();
     for (const auto& [tid, waiting] : waiting_) schedule_repeat(waiting, end);
 }
 
-// --- Wait-die -----------------------------------------------------------------------------------
+// --- Reviews ------------------------------------------------------------------------------------
 
-void DeadlockDetector::on_lost(const Tid& holder, const Tid& lost, const TransactionAge& oldest) {
+void DeadlockDetector::on_lost(const SearchReport& report) {
+    if (!waiting_.empty()) wait_die_.on_lost(report, executor_.now());
+}
+
+void DeadlockDetector::on_idle(const SearchReport& report, std::chrono::milliseconds idle_for) {
     if (waiting_.empty()) return;
     const Time now = executor_.now();
-    LostTrail& trail =
-        lost_trails_.try_emplace({holder, lost}, LostTrail{oldest, now, now}).first->second;
-    trail.oldest = oldest;
-    trail.last_report = now;
+    wait_die_.on_idle(report, idle_for, now);
+    schedule_review(now + kReviewDelay);
+}
+
+void DeadlockDetector::schedule_review(Time when) {
+    if (when >= next_review_) return;
+    next_review_ = when;
+    executor_.post_at(when, Lane::completion, [this, when] {
+        const std::unique_lock guard = LockQueue::lock();
+        if (when != next_review_) return;
+        next_review_ = Time::max();
+        review();
+    });
+}
+
+void DeadlockDetector::review() {
+    const Time now = executor_.now();
+    if (lock_timeout_) apply_timeout(now);
+    if (searches_) apply_wait_die(now);
+}
+
+void DeadlockDetector::apply_timeout(Time now) {
+    const std::chrono::milliseconds timeout = lock_timeout_.value_or(kLockTimeoutMax);
+    std::vector<std::pair<Tid, uint64_t>> overdue;
+    Time next = Time::max();
+    for (const auto& [tid, waiting] : waiting_) {
+        if (waiting.waiter->handler != nullptr) continue;
+        if (now >= waiting.since + timeout)
+            overdue.emplace_back(tid, waiting.number);
+        else
+            next = std::min(next, waiting.since + timeout);
+    }
+    schedule_review(std::max(next, now + kReviewDelay));
+    const std::string why = "it has waited for a lock for " + std::to_string(timeout.count()) +
+                            " ms, which is the lock_timeout of node " + text_of(self_);
+    for (const auto& [tid, request] : overdue)
+        if (try_abort(tid, request, why)) ++victims_of_timeout_;
 }
 
 void DeadlockDetector::apply_wait_die(Time now) {
-    std::vector<std::tuple<Tid, uint64_t, std::string>> victims;
-    for (const auto& [tid, waiting] : waiting_)
-        if (std::optional<std::string> why = reason_to_die(waiting, now))
-            victims.emplace_back(tid, waiting.number, std::move(*why));
-    for (const auto& [tid, request, why] : victims)
-        if (try_abort(tid, request, why)) ++victims_of_wait_die_;
+    std::vector<WaitDie::Request> suspects;
+    Time next = Time::max();
+    for (const auto& [tid, waiting] : waiting_) {
+        if (!wait_die_.has_reports() && !waiting.blocks_loop) continue;
+        const std::chrono::milliseconds patience = waiting.waiter->table.patience();
+        if (std::chrono::floor<std::chrono::milliseconds>(now - waiting.since) < patience)
+            next = std::min(next, waiting.since + std::min(patience, kLockTimeoutMax));
+        else if (std::optional<WaitDie::Request> request = suspect(waiting))
+            suspects.push_back(std::move(*request));
+    }
+    schedule_review(std::max(next, now + kReviewDelay));
+    for (const WaitDie::Victim& victim : wait_die_.victims_among(suspects))
+        if (try_abort(victim.tid, victim.request, victim.why)) ++victims_of_wait_die_;
 }
 
-std::optional<std::string> DeadlockDetector::reason_to_die(const Waiting& waiting, Time now) {
-    if (lost_trails_.empty() && !waiting.blocks_loop) return {};
+// The holders come last, because finding them costs most.
+std::optional<WaitDie::Request> DeadlockDetector::suspect(const Waiting& waiting) {
     const LockQueue::Waiter& waiter = *waiting.waiter;
-    const auto waited = std::chrono::floor<std::chrono::milliseconds>(now - waiting.since);
-    if (waited < waiter.table.patience() || !neighbours_of(waiter.age.tid).is_distributed())
-        return {};
-    const auto waited_for = [](const TransactionAge& older) {
-        return "it spans nodes and waited for a lock of the older transaction " +
-               text_of(older.tid) + ", which may be a deadlock: ";
-    };
-    for (const TransactionAge& holder : waiter.table.holders_for(waiter)) {
-        if (waiting.blocks_loop && waiter.age.may_be_younger_than(holder))
-            return waited_for(holder) + "the wait blocks an event loop";
-        for (auto entry = lost_trails_.lower_bound({holder.tid, {}});
-             entry != lost_trails_.end() && entry->first.first == holder.tid; ++entry) {
-            const LostTrail& trail = entry->second;
-            if (trail.last_report - trail.first_report >= repeat_interval_of(waiter) / 2 &&
-                waiter.age.may_be_younger_than(trail.oldest))
-                return waited_for(trail.oldest) + "transaction " + text_of(entry->first.second) +
-                       " is in doubt, or its waits cannot be followed";
-        }
-    }
-    return {};
+    if (!neighbours_of(waiter.age.tid).is_distributed()) return {};
+    WaitDie::Request request{.age = waiter.age,
+                             .number = waiting.number,
+                             .patience = waiter.table.patience(),
+                             .repeat_interval = repeat_interval_of(waiter),
+                             .blocks_loop = waiting.blocks_loop,
+                             .threads = host_.threads_of(waiter.age.tid)};
+    if (waiter.blocks_thread) add_thread(request.threads, {self_, waiting.is_in_nodes_thread});
+    if (!wait_die_.may_concern(request)) return {};
+    request.holders = waiter.table.holders_for(waiter);
+    return request;
 }
 
 }  // namespace cinnabar

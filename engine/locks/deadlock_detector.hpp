@@ -4,10 +4,8 @@
 // holder. Both start a search from the holder. Probes may be lost, so the searches are repeated
 // while the requests wait. All requests for one holder share a search.
 //
-// If searches keep losing the trail of one transaction, wait-die decides: a distributed transaction
-// aborts after its table's patience, unless it is the oldest on that trail. A single report is not
-// enough, because the transaction may just have ended. Wait-die also decides for a request that
-// blocks the program's event loop, because any holder may need that loop.
+// The searches also report what they cannot follow, and WaitDie then chooses the victims. A *review*
+// applies its rules and the node's lock timeout to the requests.
 //
 // A request for a handler's turn waits for no other transaction. It is woken with each repeat, and
 // makes its own checks (handler_turns.hpp).
@@ -17,10 +15,12 @@
 
 #include <chrono>
 #include <map>
+#include <optional>
 #include <unordered_map>
 
 #include "locks/edge_chaser.hpp"
 #include "locks/lock_queue.hpp"
+#include "locks/wait_die.hpp"
 #include "seam/executor.hpp"
 #include "wait/histogram.hpp"
 
@@ -37,6 +37,11 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
         // Sets CallNeighbours::has_conflicts, here and at the nodes that the transaction calls
         // later.
         virtual void note_conflict(const Tid& tid) = 0;
+        // The threads in which the transaction's callers wait for this node.
+        virtual OccupiedThreads threads_of(const Tid& tid) = 0;
+        // The time since the first such question after the transaction's last call of the library.
+        // It is 0 unless the transaction runs the program's code at this node.
+        virtual std::chrono::milliseconds idle_time_of(const Tid& tid) = 0;
         // As EdgeChaser::Site::send.
         virtual bool send_probe(NodeId to, const LockProbe& probe) = 0;
         // Other nodes cannot guess the result. It may be 0 if they trust each other.
@@ -45,9 +50,9 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
     };
 
     // The executor runs no task after this object is destroyed. A node that cannot have peers needs
-    // no searches, and only shows its waits to operators.
-    DeadlockDetector(NodeId self, Host& host, Executor& executor, bool searches = true)
-        : host_(host), executor_(executor), searches_(searches), chaser_(self, *this) {}
+    // no searches.
+    DeadlockDetector(NodeId self, Host& host, Executor& executor, bool searches = true,
+                     std::optional<std::chrono::milliseconds> lock_timeout = {});
 
     // Any thread may call these, without the mutex.
     void receive(NodeId from, LockProbe probe);
@@ -64,10 +69,7 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
         uint64_t number;
         Time since;
         bool blocks_loop;
-    };
-    struct LostTrail {
-        TransactionAge oldest;
-        Time first_report, last_report;
+        bool is_in_nodes_thread;
     };
 
     // As LockQueue::Observer.
@@ -79,34 +81,41 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
     // As EdgeChaser::Site.
     CallNeighbours neighbours_of(const Tid& tid) override { return host_.neighbours_of(tid); }
     std::vector<EdgeChaser::Request> requests_of(const Tid& tid) override;
+    std::chrono::milliseconds idle_time_of(const Tid& tid) override;
     bool send(NodeId to, const LockProbe& probe) override { return host_.send_probe(to, probe); }
     void abort(const Tid& tid, uint64_t request, const std::string& why) override {
         if (try_abort(tid, request, why)) ++victims_of_cycles_;
     }
     void on_awaited(const Tid& tid) override;
     void search_again(const TransactionAge& holder) override;
-    void on_lost(const Tid& holder, const Tid& lost, const TransactionAge& oldest) override;
+    void on_lost(const SearchReport& report) override;
+    void on_idle(const SearchReport& report, std::chrono::milliseconds idle_for) override;
 
     uint64_t draw_number() { return (host_.draw_secret() + ++numbers_) << 1 | 1; }
     bool try_abort(const Tid& tid, uint64_t request, const std::string& why);
     void run_searches();
     void schedule_repeat(const Waiting& waiting, Time now);
     void repeat();
+    void schedule_review(Time when);
+    void review();
+    void apply_timeout(Time now);
     void apply_wait_die(Time now);
-    std::optional<std::string> reason_to_die(const Waiting& waiting, Time now);
+    std::optional<WaitDie::Request> suspect(const Waiting& waiting);
 
+    const NodeId self_;
     Host& host_;
     Executor& executor_;
     const bool searches_;
+    const std::optional<std::chrono::milliseconds> lock_timeout_;
     EdgeChaser chaser_;
     std::unordered_multimap<Tid, Waiting> waiting_;
     std::atomic<bool> has_waiters_ = false;
     std::map<Tid, TransactionAge> due_;  // A task will search from these holders.
-    // By the holder, and then by the transaction that could not be followed.
-    std::map<std::pair<Tid, Tid>, LostTrail> lost_trails_;
-    Time last_repeat_, next_repeat_ = Time::max();
+    WaitDie wait_die_;
+    Time last_repeat_, next_repeat_ = Time::max(), next_review_ = Time::max();
     uint64_t numbers_ = 0;
     uint64_t victims_of_cycles_ = 0, victims_of_wait_die_ = 0, victims_of_turns_ = 0;
+    uint64_t victims_of_timeout_ = 0;
     DurationHistogram wait_times_;
 };
 

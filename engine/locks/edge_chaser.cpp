@@ -12,6 +12,8 @@ namespace {
 using ProbeKind = LockProbe::Kind;
 
 constexpr size_t kRememberedVisits = 4096;
+// A shorter idle time is not worth a message.
+constexpr std::chrono::milliseconds kReportedIdleTime{5};
 
 // An unknown age counts as the youngest.
 size_t victim_of(const LockProbe& cycle) {
@@ -47,7 +49,7 @@ std::string describe_from_victim(const LockProbe& cycle) {
 }  // namespace
 
 void EdgeChaser::search(uint64_t number, const TransactionAge& holder) {
-    LockProbe probe{.search = number, .path = {{self_, holder}}};
+    LockProbe probe{.search = number, .path = {{self_, holder}}, .asks_for_idle = true};
     visit(probe, site_.neighbours_of(holder.tid));
 }
 
@@ -79,7 +81,16 @@ void EdgeChaser::visit(LockProbe& probe, const CallNeighbours& neighbours) {
     for (const NodeId callee : neighbours.callees)
         is_followed &= forward(probe, callee, ProbeKind::search_callee);
     if (!is_followed) turn_back(probe, ProbeKind::lost);
+    if (probe.asks_for_idle) report_if_idle(probe);
     follow_requests(probe);
+}
+
+void EdgeChaser::report_if_idle(const LockProbe& probe) {
+    const std::chrono::milliseconds idle_for = site_.idle_time_of(probe.path.back().age.tid);
+    if (idle_for < kReportedIdleTime) return;
+    LockProbe report = probe;
+    report.idle_for = idle_for;
+    turn_back(std::move(report), ProbeKind::idle);
 }
 
 void EdgeChaser::follow_requests(LockProbe& probe) {
@@ -155,11 +166,17 @@ bool EdgeChaser::take_step(LockProbe& probe) {
         --probe.position;
         return true;
     }
-    if (probe.kind != ProbeKind::lost)
-        site_.search_again(step.age);
-    else if (has_visited({probe.search, step.age.tid}))
-        site_.on_lost(step.age.tid, probe.path.back().age.tid, oldest_of(probe));
+    on_return(probe);
     return std::exchange(probe.kind, ProbeKind::abort) == ProbeKind::confirm;
+}
+
+void EdgeChaser::on_return(const LockProbe& probe) {
+    const LockProbe::Step &first = probe.path.front(), &last = probe.path.back();
+    if (probe.kind != ProbeKind::lost && probe.kind != ProbeKind::idle)
+        return site_.search_again(first.age);
+    if (!has_visited({probe.search, first.age.tid})) return;
+    const SearchReport report{first.age.tid, last.age.tid, last.node, oldest_of(probe)};
+    probe.kind == ProbeKind::lost ? site_.on_lost(report) : site_.on_idle(report, probe.idle_for);
 }
 
 bool EdgeChaser::still_waits(const LockProbe& probe) {

@@ -35,6 +35,8 @@ class EdgeChaser {
       public:
         virtual CallNeighbours neighbours_of(const Tid& tid) = 0;
         virtual std::vector<Request> requests_of(const Tid& tid) = 0;
+        // Returns how long the transaction is known to have been idle at this node.
+        virtual std::chrono::milliseconds idle_time_of(const Tid& tid) = 0;
         // Returns false if there is no session, or the node does not understand probes.
         virtual bool send(NodeId to, const LockProbe& probe) = 0;
         virtual void abort(const Tid& tid, uint64_t request, const std::string& why) = 0;
@@ -42,8 +44,8 @@ class EdgeChaser {
         virtual void on_awaited(const Tid& tid) = 0;
         // A search has come back. Its path may have hidden another cycle through the holder.
         virtual void search_again(const TransactionAge& holder) = 0;
-        // The holder waits for `lost`, or is that one. `oldest` is the oldest on the way there.
-        virtual void on_lost(const Tid& holder, const Tid& lost, const TransactionAge& oldest) = 0;
+        virtual void on_lost(const SearchReport& report) = 0;
+        virtual void on_idle(const SearchReport& report, std::chrono::milliseconds idle_for) = 0;
         virtual ~Site() = default;
     };
 
@@ -63,10 +65,12 @@ class EdgeChaser {
 
     void visit(LockProbe& probe, const CallNeighbours& neighbours);
     void follow_requests(LockProbe& probe);
+    void report_if_idle(const LockProbe& probe);
     bool forward(LockProbe& probe, NodeId to, LockProbe::Kind kind);
     void turn_back(LockProbe probe, LockProbe::Kind kind);
     void carry(LockProbe& probe);
     bool take_step(LockProbe& probe);
+    void on_return(const LockProbe& probe);
     bool still_waits(const LockProbe& probe);
     bool has_visited(const Visit& visit) const;
     bool note_first_visit(const LockProbe& probe);

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "cinnabar/tid.hpp"
+#include "locks/occupied_thread.hpp"
 
 namespace cinnabar {
 
@@ -34,6 +35,7 @@ struct LockProbe {
         stale,          // One of them has ended. Tell the first node.
         abort,          // All were confirmed. Go forward to the victim.
         lost,           // The last step's transaction cannot be followed. Tell the first node.
+        idle,           // It is idle at the last step's node (wait_die.hpp). Tell the first node.
     };
     // The search has looked for one transaction at one node.
     struct Step {
@@ -49,8 +51,19 @@ struct LockProbe {
     uint64_t search = 0;
     std::vector<Step> path = {};
     size_t position = 0;  // The receiver's step.
+    // Release 0.5.0 refuses the kind `idle`, and drops this flag from a search that it passes on.
+    bool asks_for_idle = false;
+    std::chrono::milliseconds idle_for{0};
 
     friend bool operator==(const LockProbe&, const LockProbe&) = default;
+};
+
+// A search has come back from a transaction that is lost or idle.
+struct SearchReport {
+    Tid holder;  // The search began with it. It is the one that was found, or waits for that.
+    Tid found;
+    NodeId node;            // It was found there.
+    TransactionAge oldest;  // On the way there.
 };
 
 // What a node knows of a transaction's call graph.

@@ -8,6 +8,7 @@
 
 #include "cinnabar/tid.hpp"
 #include "commit/protocol.hpp"
+#include "locks/occupied_thread.hpp"
 
 namespace cinnabar::node {
 
@@ -24,6 +25,7 @@ struct Call {
     bool has_conflicts = false;  // See CallNeighbours.
     // The same as `time_left`, on this node's clock. It is not carried.
     std::chrono::steady_clock::time_point deadline = {};
+    OccupiedThreads occupied = {};
 };
 
 struct OutgoingMessage {

@@ -64,6 +64,8 @@ class Executor {
     virtual RoundRole role() const { return RoundRole::none; }
     // Whether the caller is the program's event loop, even if that has just lost the lead.
     virtual bool is_in_loop() { return false; }
+    // Whether the caller is a thread that an executor has started.
+    virtual bool is_own_thread() const { return false; }
     // A handler or a callback asks this. If it is false, the job has one of the last threads, and
     // must not call the program.
     virtual bool may_block() const { return true; }

@@ -25,7 +25,11 @@ struct ScriptedSite final : EdgeChaser::Site {
     void abort(const Tid&, uint64_t, const std::string& why) override { error = why; }
     void on_awaited(const Tid&) override {}
     void search_again(const TransactionAge&) override { ++further_searches; }
-    void on_lost(const Tid&, const Tid&, const TransactionAge&) override { ADD_FAILURE(); }
+    void on_lost(const SearchReport&) override { ADD_FAILURE(); }
+    std::chrono::milliseconds idle_time_of(const Tid&) override { return idle_time; }
+    void on_idle(const SearchReport& report, std::chrono::milliseconds) override {
+        idle_at.push_back(report.node);
+    }
 
     void receive_from(ScriptedSite& sender) {
         for (const LockProbe& probe : std::exchange(sender.sent, {})) chaser.receive(other, probe);
@@ -37,6 +41,8 @@ struct ScriptedSite final : EdgeChaser::Site {
     std::vector<LockProbe> sent;
     std::string error;
     int further_searches = 0;
+    std::chrono::milliseconds idle_time{0};
+    std::vector<NodeId> idle_at;
 };
 
 class EdgeChasing : public testing::Test {
@@ -68,6 +74,19 @@ TEST_F(EdgeChasing, AWaitThatEndedWhileTheProbeTravelledMakesNoVictim) {
     deliver_all();
     EXPECT_EQ(first_.error + second_.error, "");
     EXPECT_EQ(first_.further_searches, 1);
+}
+
+TEST_F(EdgeChasing, TheFirstNodeLearnsWhereATransactionIsIdle) {
+    second_.idle_time = std::chrono::seconds(1);
+    deliver_all();
+    EXPECT_EQ(first_.idle_at.at(0), NodeId{2});
+}
+
+TEST_F(EdgeChasing, ASearchOfRelease050GetsNoSuchReport) {
+    second_.idle_time = std::chrono::seconds(1);
+    for (LockProbe& probe : first_.sent) probe.asks_for_idle = false;
+    deliver_all();
+    EXPECT_TRUE(first_.idle_at.empty());
 }
 
 }  // namespace

@@ -114,6 +114,8 @@ class Cluster {
         void note_conflict(const Tid& tid) override {
             if (branches.contains(tid)) branches.at(tid).has_conflicts = true;
         }
+        OccupiedThreads threads_of(const Tid&) override { return {}; }
+        std::chrono::milliseconds idle_time_of(const Tid&) override { return {}; }
         bool send_probe(NodeId to, const LockProbe& probe) override {
             return cluster.send(id, to.value, probe);
         }

@@ -621,6 +621,7 @@ typedef struct cnb_node_options {
     void* context;
     // NodeOptions::on_notice: it must neither block nor call the library. Since ABI version 11.
     void (*on_notice)(void* context, const char* what);
+    uint64_t lock_timeout_ms;  // NodeOptions::lock_timeout; 0 is none. Since ABI version 15.
 } cnb_node_options;
 
 // Node::open; without a path, Node::open_without_log.

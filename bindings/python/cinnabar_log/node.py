@@ -251,11 +251,12 @@ class Node(Closing):
     """Opens a pool, and lets each participant recover. Without a path it has no log, and they keep
     no records. `restored`: the pool is a copy. Alarms go to the logger "cinnabar_log" as errors,
     and notices at the level INFO. Closing it waits for commits that run, until their deadline at
-    most, and aborts the rest. The interpreter's exit closes it."""
+    most, and aborts the rest. The interpreter's exit closes it. A request that has waited
+    `lock_timeout` seconds for a lock at this node raises Aborted."""
 
     def __init__(self, path: Path | None, participants: Iterable[AnyParticipant] = (), *,
                  id: int = 1, deadline: float = 60, restored: bool = False,
-                 options: Options = Options()) -> None:
+                 options: Options = Options(), lock_timeout: float | None = None) -> None:
         if id == 0:
             raise InvalidArgument("a node id must be at least 1")
         self._owned: MutableMapping[Tid, Transaction] = {}  # those that are committing
@@ -275,7 +276,7 @@ class Node(Closing):
             super().__init__(self._open_native(
                 None if path is None else os.fsencode(path),
                 (id, restored, milliseconds(deadline), options._for_c(), self._participants,
-                 _logger.error)))
+                 _logger.error, 0 if lock_timeout is None else milliseconds(lock_timeout))))
         except BaseException as failure:
             if hasattr(self, "_handle"):
                 self._handle.close()

@@ -111,7 +111,8 @@ NodeArguments::NodeArguments(const py::tuple& stated) try : log_(open_options_of
                 .participant_count = participants_.size(),
                 .on_alarm = alarm,
                 .context = stated[5].ptr(),
-                .on_notice = log_notice};
+                .on_notice = log_notice,
+                .lock_timeout_ms = stated[6].cast<uint32_t>()};
 } catch (const py::cast_error&) {
     throw py::type_error("a node's id must be a positive integer, and `restored` a bool");
 }

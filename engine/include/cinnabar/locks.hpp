@@ -5,7 +5,8 @@
 // in it aborts the youngest transaction of the cycle at once. Nodes find a cycle through several
 // processes with probes, and abort its youngest too. If a holder is in doubt, or its waits cannot
 // be followed, a younger transaction that spans nodes aborts soon after the table's `patience`
-// (wait-die). Cycles through other locks, such as PostgreSQL's, end at a deadline.
+// (wait-die). It also does if it occupies a thread at a node where the holder has been idle for as
+// long. Other cycles, as through PostgreSQL's locks, end at a deadline or NodeOptions::lock_timeout.
 //
 // Handlers. Those of one transaction's calls run at once. A handler that asks for a lock waits
 // until the others that have asked for a conflicting one have returned (engine/doc/RPC.md).
@@ -76,7 +77,8 @@ class LockTable {
     // Hold no Work of the transaction: it would keep a deadline from ending the wait.
     // Errors: as Service::enter; invalid_argument (the range ends before it begins); aborted (the
     // transaction is the victim of a deadlock, its handlers cannot run in turn, or it ended while
-    // it waited). A victim is doomed, and keeps its locks until its owner aborts it.
+    // it waited; the node's lock_timeout has passed). A victim is doomed, and keeps its locks until
+    // its owner aborts it.
     Result<Work> acquire(const Tid& tid, const Lock& lock);
     // The same without a thread (cinnabar/wait.hpp), and without the enlistment. `done` may run
     // within the call. A cancelled request leaves the queue, and its transaction can go on.

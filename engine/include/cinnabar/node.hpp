@@ -439,6 +439,9 @@ struct NodeOptions {
     // For Breadcrumbs::lasting, by kind. After a crash one may be called for what it has reclaimed
     // before, or what was never made. What it throws is an alarm, and the next life tries again.
     std::map<std::string, std::function<void(const std::string& name)>> reclaimers = {};
+    // A request that has waited this long for a lock at this node fails with `aborted`, as the
+    // victim of a deadlock does. Without it, only the transaction's deadline limits the wait.
+    std::optional<std::chrono::milliseconds> lock_timeout = {};
 };
 
 // Do the records of this stream belong to a node? Then it alone appends there, and its services

@@ -104,7 +104,7 @@ struct NodeCounters {
 
     // engine/doc/OPERATING.md defines these under "Metrics".
     uint64_t lock_requests_waiting = 0;
-    Counts deadlocks = {};  // Victims, by their rule: "cycle", "wait_die" or "turns".
+    Counts deadlocks = {};  // Victims, by their rule: "cycle", "wait_die", "turns" or "timeout".
     uint64_t calls_shed = 0;
     Durations lock_waits = {}, calls = {}, handlers = {}, commits = {};
     std::optional<std::chrono::sys_seconds> certificate_expiry = {};

@@ -15,16 +15,19 @@ Result<void> CallTags::check_process() const {
 }
 
 Result<TaggedCall> CallTags::begin(const Tid& tid, const Peer& callee,
+                                   const std::optional<OccupiedThread>& waiting_thread,
                                    const Lineage* lineage) const {
     return manager_->remote()
         .make_call(tid, callee.life, callee.can_coordinate)
         .map([&](node::Call call) {
             // A conflict is likely then, and a probe would report it a millisecond late.
             call.has_conflicts |= manager_->deadlocks().has_waiters();
-            return TaggedCall{call, callee.session,
-                              lineage != nullptr ? *lineage
-                                                 : turns_.lineage_of_call(tid, callee.life.node,
-                                                                          call.is_owned_here)};
+            if (waiting_thread) add_thread(call.occupied, *waiting_thread);
+            const bool is_owned_here = call.is_owned_here;
+            return TaggedCall{std::move(call), callee.session,
+                              lineage != nullptr
+                                  ? *lineage
+                                  : turns_.lineage_of_call(tid, callee.life.node, is_owned_here)};
         });
 }
 

@@ -66,8 +66,9 @@ class OutgoingCall final : public detail::Wait<std::string> {
 
     const std::shared_ptr<CallChannel> channel_;
     const Tid tid_;
-    // These three do not change once the call has been returned to its caller.
+    // These do not change once the call has been returned to its caller.
     const Time began_;
+    std::optional<OccupiedThread> waiting_thread_;
     Time deadline_;
     bool ends_with_transaction_ = false;  // The deadline is that of the transaction.
     std::unique_ptr<Unsent> unsent_;

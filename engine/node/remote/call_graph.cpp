@@ -36,6 +36,34 @@ void CallGraph::note_conflict(const Tid& tid) {
     if (Branch* const branch = to_.table.find_branch(tid)) branch->has_conflicts = true;
 }
 
+OccupiedThreads CallGraph::threads_of(const Tid& tid) {
+    const std::lock_guard lock(to_.mutex.of(tid));
+    const Branch* const branch = to_.table.find_branch(tid);
+    return branch != nullptr ? branch->occupied : OccupiedThreads();
+}
+
+std::chrono::milliseconds CallGraph::idle_time_of(const Tid& tid) {
+    const std::lock_guard lock(to_.mutex.of(tid));
+    Branch* const branch = to_.table.find_branch(tid);
+    if (branch == nullptr || !runs_programs_code(*branch)) return {};
+    const Time now = to_.executor.now();
+    if (!branch->idle_since) branch->idle_since = now;
+    // A search comes back after the same interval as the patience, but not to the microsecond.
+    return std::chrono::ceil<std::chrono::milliseconds>(now - branch->idle_since.value_or(now));
+}
+
+// Its owner or a handler has control, and waits for no call.
+bool CallGraph::runs_programs_code(const Branch& branch) const {
+    if (branch.unsent_calls > 0 || !to_.table.is_undecided(branch.tid)) return false;
+    if (branch.is_short())
+        return branch.path.stage == ShortState::Stage::working &&
+               !(branch.is_root() && branch.root().calls.has_open_calls());
+    const commit::Parts& parts = to_.table.find(branch.tid)->parts();
+    return !parts.calls.has_open_calls() &&
+           (parts.services.running_handlers() > 0 ||
+            (parts.roles.is_owned_here() && !parts.roles.is_committing()));
+}
+
 // It was recovered, or it is in doubt, or no call leads to its owner because of a hand-over.
 bool CallGraph::is_opaque(const Branch& branch, const commit::Transaction& transaction) const {
     const commit::Roles& roles = transaction.parts().roles;

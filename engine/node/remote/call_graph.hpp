@@ -15,12 +15,15 @@ class CallGraph final : public DeadlockDetector::Host {
 
     CallNeighbours neighbours_of(const Tid& tid) override;
     void note_conflict(const Tid& tid) override;
+    OccupiedThreads threads_of(const Tid& tid) override;
+    std::chrono::milliseconds idle_time_of(const Tid& tid) override;
     bool send_probe(NodeId to, const LockProbe& probe) override {
         return to_.transport.send_probe(to, probe);
     }
     uint64_t draw_secret() override { return to_.transport.draw_key(); }
 
   private:
+    bool runs_programs_code(const Branch& branch) const;
     bool is_opaque(const Branch& branch, const commit::Transaction& transaction) const;
 
     const Stepper::Targets& to_;

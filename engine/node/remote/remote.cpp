@@ -43,13 +43,15 @@ Result<Call> Remote::make_call(const Tid& tid, const NodeLife& callee, bool can_
         tag = answer.tag;
         branch = &to_.table.branch(tid);
     }
+    branch->idle_since.reset();
     return Call{*tag,
                 to_.timers.time_left(branch->timers),
                 key_of(*branch, to_.self(), to_.transport),
                 branch->began_us,
                 branch->has_owner,
                 branch->has_conflicts,
-                branch->timers.deadline()};
+                branch->timers.deadline(),
+                branch->has_owner ? OccupiedThreads() : branch->occupied};
 }
 
 Result<Call> Remote::hold(const Tid& tid) {
@@ -154,8 +156,12 @@ Result<void> Remote::admit(const Call& call) {
     std::unique_lock lock(to_.mutex.of(tid));
     Branch* const old = to_.table.find_branch(tid);
     if (old != nullptr) {
-        old->has_conflicts |= call.has_conflicts && old->key == call.key;
-        if (old->key == call.key && leaf_path_.admit_next(*old, call.tag)) return {};
+        if (old->key == call.key) {
+            old->has_conflicts |= call.has_conflicts;
+            old->occupied = call.occupied;
+            old->idle_since.reset();
+            if (leaf_path_.admit_next(*old, call.tag)) return {};
+        }
         driver_.promotion().promote(*old);
     }
     const bool is_new = old == nullptr || to_.table.find(tid) == nullptr;
@@ -195,6 +201,7 @@ Result<void> Remote::admit(const Call& call) {
         branch.key = call.key;
         branch.began_us = call.began_us;
         branch.has_conflicts = call.has_conflicts;
+        branch.occupied = call.occupied;
     }
     adopt_deadline(branch, to_.executor.now(), call.time_left, to_.timers);
     return {};

@@ -172,17 +172,23 @@ TEST(Wire, TagsHaveTheBytesOfTheGeneratedCode) {
 TEST(Wire, TheGeneratedCodeReadsALockProbeAndMalformedOnesAreRefused) {
     const std::chrono::system_clock::time_point began(std::chrono::microseconds(77));
     const Tid tid{{{4}, 5}, 6};
-    const LockProbe probe{LockProbe::Kind::lost, 9, {{{2}, {began, tid}, 8}, {{3}, {{}, tid}}}, 1};
+    const LockProbe probe{LockProbe::Kind::idle,
+                          9,
+                          {{{2}, {began, tid}, 8}, {{3}, {{}, tid}}},
+                          1,
+                          true,
+                          std::chrono::milliseconds(70)};
     ProtoWriter packet;
     encode(probe, packet);
     const v1::LockProbe stated = parse_packet(packet.view()).value().lock_probe();
-    EXPECT_TRUE(stated.kind() == 5 && stated.search() == 9 && stated.position() == 1);
+    EXPECT_TRUE(stated.kind() == 6 && stated.search() == 9 && stated.position() == 1);
+    EXPECT_TRUE(stated.asks_for_idle() && stated.idle_for_ms() == 70);
     const v1::LockProbe::Step& first = stated.path(0);
     EXPECT_TRUE(first.node() == 2 && first.began_us() == 77 && first.request() == 8);
     EXPECT_TRUE(decode_lock_probe(stated.SerializeAsString()) == probe);
 
     std::vector<v1::LockProbe> wrong(4, stated);
-    wrong[0].set_kind(6);
+    wrong[0].set_kind(7);
     wrong[1].set_position(2);
     wrong[2].add_path();
     for (size_t steps = 2; steps <= LockProbe::kStepsMax; ++steps) *wrong[3].add_path() = first;
