@@ -39,6 +39,24 @@ void DeadlockDetector::receive(NodeId from, LockProbe probe) {
     chaser_.receive(from, std::move(probe));
 }
 
+bool DeadlockDetector::free_thread_for(const Tid& holder) {
+    const std::unique_lock guard = LockQueue::lock();
+    LockQueue::Waiter* youngest = nullptr;
+    for (const auto& [tid, waiting] : waiting_) {
+        LockQueue::Waiter& waiter = *waiting.waiter;
+        if (tid != holder && waiter.handler == nullptr && waiter.blocks_thread &&
+            waiting.is_in_nodes_thread &&
+            (youngest == nullptr || waiter.age.may_be_younger_than(youngest->age)))
+            youngest = &waiter;
+    }
+    if (youngest == nullptr) return false;
+    youngest->table.abort(*youngest, "it waited for a lock in one of the last threads of node " +
+                                         text_of(self_) + ", which transaction " + text_of(holder) +
+                                         " needs to go on");
+    ++victims_of_wait_die_;
+    return true;
+}
+
 void DeadlockDetector::report(NodeCounters& counters) const {
     const std::unique_lock guard = LockQueue::lock();
     counters.lock_requests_waiting = waiting_.size();
@@ -160,12 +178,16 @@ void DeadlockDetector::schedule_repeat(const Waiting& waiting, Time now) {
 void DeadlockDetector::repeat() {
     const Time now = executor_.now();
     next_repeat_ = Time::max();
+    std::unordered_map<const LockQueue*, std::vector<const LockQueue::Waiter*>> distributed;
     for (const auto& [tid, waiting] : waiting_) {
-        if (waiting.waiter->handler != nullptr) waiting.waiter->wake();
-        if (!neighbours_of(tid).is_distributed()) continue;
-        for (const TransactionAge& holder : waiting.waiter->table.holders_for(*waiting.waiter))
-            due_.emplace(holder.tid, holder);
+        if (waiting.waiter->handler != nullptr)
+            waiting.waiter->wake();
+        else if (neighbours_of(tid).is_distributed())
+            distributed[&waiting.waiter->table].push_back(waiting.waiter);
     }
+    for (const auto& [table, waiters] : distributed)
+        for (const TransactionAge& holder : table->holders_for_any(waiters))
+            due_.emplace(holder.tid, holder);
     run_searches();
     wait_die_.forget_before(waiting_.empty() ? Time::max() : last_repeat_);
     last_repeat_ = now;

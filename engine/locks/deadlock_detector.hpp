@@ -57,6 +57,9 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
     // Any thread may call these, without the mutex.
     void receive(NodeId from, LockProbe probe);
     bool has_waiters() const { return has_waiters_; }
+    // Aborts the youngest other transaction that waits for a lock in a thread of the node. Returns
+    // false if there is none.
+    bool free_thread_for(const Tid& holder);
     void report(NodeCounters& counters) const;
     std::map<Tid, std::vector<TransactionStatus::LockWait>> waits() const;
     // Counts a transaction whose handlers could not be ordered. The caller holds the mutex.

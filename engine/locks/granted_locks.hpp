@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <iterator>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -26,11 +27,20 @@ class GrantedLocks {
     // returns true. Returns whether it did.
     template <class Visit>
     bool any_conflict(const Lock& lock, const Visit& visit) const {
-        return any_interval(lock.keys, [&](const Holders& holders) {
-            return std::ranges::any_of(holders, [&](const Holder& holder) {
-                return conflict(holder.mode, lock.mode) && visit(holder.id);
-            });
+        return any_conflict_within(SIZE_MAX, lock, visit).value_or(false);
+    }
+    // The same, but it gives up after so many intervals, and then returns nothing.
+    template <class Visit>
+    std::optional<bool> any_conflict_within(size_t intervals, const Lock& lock,
+                                            const Visit& visit) const {
+        bool has_given_up = false;
+        const bool is_found = any_interval(lock.keys, [&](const Holders& holders) {
+            has_given_up = intervals-- == 0;
+            return has_given_up || std::ranges::any_of(holders, [&](const Holder& holder) {
+                       return conflict(holder.mode, lock.mode) && visit(holder.id);
+                   });
         });
+        return has_given_up ? std::nullopt : std::optional(is_found);
     }
 
     bool covers(const Id& id, const Lock& lock) const {

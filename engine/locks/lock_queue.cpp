@@ -1,5 +1,6 @@
 #include "locks/lock_queue.hpp"
 
+#include <array>
 #include <atomic>
 #include <utility>
 
@@ -112,11 +113,22 @@ void LockQueue::dismiss(Waiter& waiter, Result<void> verdict) {
 
 // --- The waits-for graph ------------------------------------------------------------------------
 
+// Calls `visit` with the holders of conflicting locks, some of them repeatedly, until it returns
+// true. A range may contain far more locks than the table has owners.
+template <class Visit>
+bool LockQueue::any_holder(const Lock& lock, const Visit& visit) const {
+    if (const auto found = granted_.any_conflict_within(owners_.size() + 1, lock, visit))
+        return *found;
+    return std::ranges::any_of(owners_, [&](const auto& owner) {
+        return owner.second.locks.conflicts_with(lock) && visit(owner.first);
+    });
+}
+
 // A request waits for conflicting holders and for conflicting requests before it in the queue.
 template <class Visit>
 bool LockQueue::any_blocker(const Waiter& waiter, const Visit& visit) const {
     const Tid& tid = waiter.age.tid;
-    if (granted_.any_conflict(waiter.lock, [&](const OwnerId& holder) {
+    if (any_holder(waiter.lock, [&](const OwnerId& holder) {
             return waiter.owner().competes_with(holder) && visit(holder);
         }))
         return true;
@@ -139,23 +151,34 @@ bool LockQueue::any_blocker(const Waiter& waiter, const Visit& visit) const {
     });
 }
 
+std::vector<LockQueue::Age> LockQueue::holders_for(const Waiter& waiter) const {
+    const std::array<const Waiter*, 1> only = {&waiter};
+    std::vector<Age> holders = holders_for_any(only);
+    std::erase_if(holders, [&](const Age& holder) { return holder.tid == waiter.age.tid; });
+    return holders;
+}
+
 // Of the requests with the same keys and mode, the last that queues waits for all that the earlier
 // ones wait for. So the latest request is visited first, and no line is walked. The transaction of
 // an earlier request counts only when it has become a holder.
-std::vector<LockQueue::Age> LockQueue::holders_for(const Waiter& waiter) const {
+std::vector<LockQueue::Age> LockQueue::holders_for_any(
+    std::span<const Waiter* const> waiters) const {
     std::vector<Age> holders;
-    RequestsByArrival unvisited{{waiter.arrival, &waiter}};
-    std::unordered_set<const RequestsByArrival*> seen{&requests_like(waiter)};
+    RequestsByArrival unvisited;
+    for (const Waiter* const waiter : waiters) unvisited.emplace(waiter->arrival, waiter);
+    std::unordered_set<const RequestsByArrival*> with_holders, with_earlier, reached;
     while (!unvisited.empty()) {
         const Waiter& request = *unvisited.extract(std::prev(unvisited.end())).mapped();
-        granted_.any_conflict(request.lock, [&](const OwnerId& holder) {
-            if (holder.tid != waiter.age.tid) holders.push_back(owners_.at(holder).age);
-            return false;
-        });
-        if (request.skips_queue) continue;
+        if (with_holders.insert(&requests_like(request)).second)
+            any_holder(request.lock, [&](const OwnerId& holder) {
+                holders.push_back(owners_.at(holder).age);
+                return false;
+            });
+        if (request.skips_queue || !with_earlier.insert(&requests_like(request)).second) continue;
+        reached.insert(&requests_like(request));
         const auto add_last_earlier = [&](const RequestsByArrival& others) {
             auto other = others.lower_bound(request.arrival);
-            if (other == others.begin() || !seen.insert(&others).second) return;
+            if (other == others.begin() || !reached.insert(&others).second) return;
             for (--other; other != others.begin() && other->second->skips_queue;) --other;
             unvisited.insert(*other);
         };
@@ -210,15 +233,22 @@ bool LockQueue::is_blocked(const Waiter& waiter) const {
 
 // Queueing such a transaction after the requests that wait for it would be a needless deadlock.
 bool LockQueue::is_awaited(const Tid& tid) const {
-    if (waiting_ == 0 || !owners_.contains({tid})) return false;
-    const auto waits_for_it = [&](const Lines::value_type& line) {
-        const LockMode mode =
-            line.second.exclusive.empty() ? LockMode::shared : LockMode::exclusive;
-        return granted_.any_conflict({line.first, mode},
-                                     [&](const OwnerId& holder) { return holder.tid == tid; });
+    const auto owner = waiting_ == 0 ? owners_.end() : owners_.find({tid});
+    if (owner == owners_.end()) return false;
+    const HeldLocks& locks = owner->second.locks;
+    const auto mode_of = [](const Line& line) {
+        return line.exclusive.empty() ? LockMode::shared : LockMode::exclusive;
     };
-    return std::ranges::any_of(key_lines_, waits_for_it) ||
-           std::ranges::any_of(range_lines_, waits_for_it);
+    if (locks.all().size() <= key_lines_.size())
+        return std::ranges::any_of(locks.all(), [&](const Lock& own) {
+            return any_line(own.keys,
+                            [&](const Line& line) { return conflict(own.mode, mode_of(line)); });
+        });
+    const auto waits_for_it = [&](const Lines::value_type& line) {
+        return locks.conflicts_with({line.first, mode_of(line.second)});
+    };
+    return std::ranges::any_of(range_lines_, waits_for_it) ||
+           std::ranges::any_of(key_lines_, waits_for_it);
 }
 
 std::vector<LockQueue::Waiter*> LockQueue::cycle_through(Waiter& waiter) {
@@ -247,7 +277,7 @@ void LockQueue::grant(const Age& age, const Lock& lock, const NestedOwner* handl
     const OwnerId id{age.tid, handler};
     Owner& owner = owners_[id];
     owner.age = age;
-    owner.locks.push_back(lock);
+    owner.locks.add(lock);
     granted_.add(id, lock);
     any_line(lock.keys, [&](const Line& line) {
         Observer* const observer = line.waiters.front()->observer;
@@ -303,8 +333,7 @@ LockQueue::Waiter& LockQueue::choose_for_turn_of(Waiter& next) const {
     Waiter& preferred = *next.line->preferred.begin()->second;
     const Tid& tid = preferred.age.tid;
     if (graph_.waiters.count(tid) > 1 ||
-        granted_.any_conflict(preferred.lock,
-                              [&](const OwnerId& holder) { return holder.tid != tid; }))
+        any_holder(preferred.lock, [&](const OwnerId& holder) { return holder.tid != tid; }))
         return next;
     ++next.times_passed;
     return preferred;
@@ -319,9 +348,13 @@ void LockQueue::abort(Waiter& victim, const std::string& why) {
 // --- The interface ------------------------------------------------------------------------------
 
 bool LockQueue::try_acquire(Waiter& waiter) {
-    waiter.skips_queue = waiter.handler != nullptr || is_awaited(waiter.age.tid);
+    waiter.skips_queue = waiter.handler != nullptr;
     waiter.arrival = ++arrivals_;
-    const bool is_free = !is_blocked(waiter);
+    bool is_free = !is_blocked(waiter);
+    if (!is_free && !waiter.skips_queue && is_awaited(waiter.age.tid)) {
+        waiter.skips_queue = true;
+        is_free = !is_blocked(waiter);
+    }
     if (is_free) grant(waiter.age, waiter.lock, waiter.handler);
     return is_free;
 }
@@ -334,7 +367,7 @@ void LockQueue::withdraw(Waiter& waiter, const Error& error) {
 
 std::vector<Lock> LockQueue::take_locks_of(const OwnerId& id) {
     auto owner = owners_.extract(id);
-    std::vector<Lock> locks = owner ? std::move(owner.mapped().locks) : std::vector<Lock>();
+    std::vector<Lock> locks = owner ? std::move(owner.mapped().locks).take() : std::vector<Lock>();
     for (const Lock& lock : locks) granted_.remove(id, lock.keys);
     return locks;
 }

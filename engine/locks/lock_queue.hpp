@@ -4,6 +4,7 @@
 //
 // The requests for the same keys form a *line*. Requests are granted in the order of their arrival,
 // across lines too. The cost of an arrival or a release hardly grows with the length of a line.
+// Nor does the cost of a request for a range grow with the number of locks within it.
 //
 // One exception keeps chains of waits short, as in contention-aware scheduling (Tian and others,
 // 2018): a freed lock goes first to a transaction that holds a contended one. The first of a line
@@ -24,6 +25,7 @@
 
 #include "base/spinning_mutex.hpp"
 #include "locks/granted_locks.hpp"
+#include "locks/held_locks.hpp"
 #include "locks/lock_owner.hpp"
 #include "locks/lock_probe.hpp"
 #include "wait/completion.hpp"
@@ -109,6 +111,8 @@ class LockQueue {
     // Returns the other transactions whose locks block the request, or a request before it that it
     // must wait for. It is granted only after all of them have ended, unless a request leaves.
     std::vector<Age> holders_for(const Waiter& waiter) const;
+    // The same for all these requests together, and with their own transactions.
+    std::vector<Age> holders_for_any(std::span<const Waiter* const> waiters) const;
     // Returns the handlers whose turns block a request for a turn.
     std::vector<uint64_t> handlers_for(const Waiter& waiter) const;
     std::vector<Waiter*> waiters_of(const Tid& tid) const;
@@ -134,7 +138,7 @@ class LockQueue {
   private:
     struct Owner {
         Age age;
-        std::vector<Lock> locks;
+        HeldLocks locks;
     };
     struct ByKeys {
         using is_transparent = void;  // NOLINT(readability-identifier-naming)
@@ -155,6 +159,8 @@ class LockQueue {
     Lines& lines_for(const KeyRange& keys);
     template <class Visit>
     bool any_line(const KeyRange& keys, const Visit& visit) const;
+    template <class Visit>
+    bool any_holder(const Lock& lock, const Visit& visit) const;
     template <class Visit>
     bool any_blocker(const Waiter& waiter, const Visit& visit) const;
     bool reaches(Waiter& from, Search& search, const OwnerId& goal) const;

@@ -10,7 +10,7 @@ cinnabar_room(node
             remote/ack_queue.cpp remote/admission.cpp remote/call_graph.cpp remote/leaf_path.cpp
             remote/peer_table.cpp remote/remote.cpp remote/restore_check.cpp
             operator/metric_families.cpp operator/operators.cpp operator/reporter.cpp
-            operator/status.cpp
+            operator/status.cpp operator/status_view.cpp
     USES commit log
     LIBRARIES Threads::Threads)
 

@@ -33,6 +33,10 @@ class TransactionTable {
 
     // Returns null if the protocol does not know the transaction, or has forgotten it.
     const commit::Transaction* find(const Tid& tid) const { return machine_.find(tid); }
+    // False if only an owner still refers to the branch.
+    bool is_open(const Branch& branch) const {
+        return branch.is_short() ? !branch.is_forgotten : find(branch.tid) != nullptr;
+    }
     bool is_undecided(const Tid& tid) const {
         if (const Branch* branch = find_short(tid))
             return branch->path.stage == ShortState::Stage::working ||

@@ -60,7 +60,7 @@ class Scenario {
 
   private:
     bool one_in(uint64_t cases) { return random_() % cases == 0; }
-    void promote() { (void)manager_->operations().transactions(); }
+    void promote() { manager_->driver().promotion().promote(tid_); }
     std::string next_record(Actor& actor) {
         std::string record = std::to_string(++records_) + ",";
         actor.pending[tid_] += record;

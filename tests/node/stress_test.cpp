@@ -113,6 +113,7 @@ class Worker {
         for (const Tid& tid : in_doubt)
             EXPECT_NE(std::ranges::find(all, tid, &TransactionStatus::tid), all.end());
         EXPECT_GE(manager_.operations().counters().committed, static_cast<uint64_t>(committed));
+        for (const TransactionStatus& open : all) (void)manager_.outcome(open.tid);  // It promotes.
     }
     void reconnect() {
         must(manager_.remote().peer_found(peer()));

@@ -3,6 +3,7 @@
 
 #include <deque>
 #include <random>
+#include <sstream>
 
 #include "actor.hpp"
 #include "commit/describe.hpp"
@@ -114,10 +115,37 @@ class Trio {
     void count_event() {
         for (const Site& site : sites_) {
             Driver& driver = site.manager->driver();
-            if (events >= promoted_at_) driver.promotion().promote(tid_);
+            if (events == promoted_at_) promote_and_compare_status(site);
+            if (events > promoted_at_) driver.promotion().promote(tid_);
             has_met_machine |= driver.targets().table.find(tid_) != nullptr;
         }
         ++events;
+    }
+    void promote_and_compare_status(const Site& site) const {
+        Driver& driver = site.manager->driver();
+        const bool is_short = driver.targets().table.find_short(tid_) != nullptr;
+        const std::string before = status_at(site);
+        EXPECT_EQ(driver.targets().table.find_short(tid_) != nullptr, is_short);
+        driver.promotion().promote(tid_);
+        EXPECT_EQ(before, status_at(site)) << "after " << trace_.back();
+    }
+    static std::string status_at(const Site& site) {
+        std::ostringstream text;
+        for (const auto& [state, count] : site.manager->operations().counters().transactions)
+            if (count != 0) text << count << ' ' << state << ';';
+        for (const TransactionStatus& one : site.manager->operations().transactions()) {
+            text << name_of(one.state) << ' ' << name_of(one.outcome) << ' ' << text_of(one.cause)
+                 << " roles " << one.owner.value << one.coordinator.value << one.client.value;
+            for (const TransactionStatus::Member& member : one.members) {
+                text << " member " << member.node.value << ' ' << name_of(member.vote);
+                for (const NodeId caller : member.callers) text << " from " << caller.value;
+                for (const NodeId callee : member.callees) text << " to " << callee.value;
+            }
+            for (const auto& [node, is_reachable] : one.awaited)
+                text << " awaits " << node.value << is_reachable;
+            for (const std::string& name : one.busy_services) text << " busy " << name;
+        }
+        return text.str();
     }
     void deliver_all() {
         for (; executor_.advance({}), !packets_.empty(); packets_.pop_front()) {

@@ -202,7 +202,7 @@ TEST_P(LargeState, ACheckpointBetweenTheDecisionAndApplyLosesNothing) {
             must(store.put(transaction.tid(), "key", "value"));
             auto commit = std::async(std::launch::async, [&] { must(transaction.commit()); });
             slow.entered.get_future().wait();
-            if (is_promoted) (void)node->transactions();
+            if (is_promoted) (void)node->outcome(transaction.tid());  // That promotes it.
             EXPECT_TRUE(store.write_checkpoint());
             slow.released.set_value();
             commit.get();

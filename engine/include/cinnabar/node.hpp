@@ -487,7 +487,7 @@ class Node {
     Result<Outcome> outcome(const Tid& tid);
 
     // For operators (engine/doc/OPERATING.md). Both look at every transaction, under the node's
-    // lock. Empty in a forked child.
+    // lock, and change none. Empty in a forked child.
     std::vector<TransactionStatus> transactions();
     NodeCounters counters();
 

@@ -125,6 +125,12 @@ std::optional<NodeId> Remote::absent_awaited_node() {
     return {};
 }
 
+bool Remote::has_conflicts(const Tid& tid) {
+    std::lock_guard lock(to_.mutex.of(tid));
+    const Branch* const branch = to_.table.find_branch(tid);
+    return branch != nullptr && branch->has_conflicts;
+}
+
 bool Remote::is_undecided(const Tid& tid) {
     std::lock_guard lock(to_.mutex.of(tid));
     return to_.table.is_undecided(tid);
