@@ -33,7 +33,7 @@ Result<TaggedCall> NodeForGrpc::read_tag(std::string_view tag, const Identity& o
 Result<std::shared_ptr<HandlerTurns::Handler>> NodeForGrpc::admit(const TaggedCall& call,
                                                                   std::string_view method,
                                                                   bool takes_turns) {
-    return tags_.admit(call).map([&] {
+    return tags_.admit(call, method).map([&] {
         HandlerTurns::Handler::Call handler = CallTags::handler_of(call, method);
         handler.takes_turns = takes_turns;
         return std::make_shared<HandlerTurns::Handler>(tags_.turns(), std::move(handler));

@@ -39,7 +39,7 @@ struct OutgoingMessage {
 enum class Services : uint8_t { in_this_thread, elsewhere, without_waiting };
 
 // Why a session, a call or a message was refused. kRefusedNames has the same order.
-enum class Refused : uint8_t { identity, stranger, malformed, limit, draining };
+enum class Refused : uint8_t { identity, stranger, malformed, limit, draining, overload };
 
 // What a witness knows of a restored node's commits; see RestoreCheck.
 struct RestoreEvidence {

@@ -7,25 +7,26 @@ namespace cinnabar::node::parts_test {
 namespace {
 
 std::optional<Errc> rejection_of(Admission& admission, NodeId client) {
-    const auto rejection = admission.try_open(client);
+    BacklogPlace place;
+    const auto rejection = admission.try_open(client, {}, place);
     return rejection ? std::optional(rejection->code) : std::nullopt;
 }
 
 TEST(Admission, LimitsEachClientSeparately) {
     Parts parts;
-    EXPECT_FALSE(parts.admission.try_open({2}));
-    EXPECT_FALSE(parts.admission.try_open({2}));
+    EXPECT_FALSE(rejection_of(parts.admission, {2}));
+    EXPECT_FALSE(rejection_of(parts.admission, {2}));
     EXPECT_EQ(rejection_of(parts.admission, {2}), Errc::over_limit);
-    EXPECT_FALSE(parts.admission.try_open({3}));
-    parts.admission.on_closed({2});
-    EXPECT_FALSE(parts.admission.try_open({2}));
+    EXPECT_FALSE(rejection_of(parts.admission, {3}));
+    parts.admission.on_closed({2}, {});
+    EXPECT_FALSE(rejection_of(parts.admission, {2}));
 }
 
 TEST(Admission, ALimitOfZeroIsNoLimit) {
     Parts parts;
     Admission unlimited(kSelf.node, 0, parts.executor, parts.reporter);
-    EXPECT_FALSE(unlimited.try_open({2}));
-    EXPECT_FALSE(unlimited.try_open({2}));
+    EXPECT_FALSE(rejection_of(unlimited, {2}));
+    EXPECT_FALSE(rejection_of(unlimited, {2}));
 }
 
 TEST(Admission, DrainingRejectsEveryClientAndIsAnnouncedOnce) {
@@ -55,8 +56,8 @@ TEST(Admission, CountsEveryRefusalAndLogsTenOfAKindEachSecond) {
 
     NodeCounters counters;
     parts.admission.report(counters);
-    const NodeCounters::Counts expected{
-        {"identity", 26}, {"malformed", 1}, {"stranger", 0}, {"limit", 0}, {"draining", 0}};
+    const NodeCounters::Counts expected{{"identity", 26}, {"malformed", 1}, {"stranger", 0},
+                                        {"limit", 0},     {"draining", 0},  {"overload", 0}};
     EXPECT_EQ(counters.refused, expected);
 }
 

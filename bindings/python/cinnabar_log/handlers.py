@@ -1,7 +1,6 @@
 """How an RpcNode runs its handlers: plain ones in its threads, async ones in an event loop."""
 from __future__ import annotations
 
-import collections
 import contextlib
 import contextvars
 import functools
@@ -144,19 +143,12 @@ def run_in_thread(name: str, handler: Handler, request: int, tid: Any, payload: 
 
 
 class LoopHandler:
-    """Runs each call of an async handler as a task of the loop that is running now.
-
-    Under overload, the oldest call is always about to time out, so serving calls in order would
-    commit nothing. The calls that have queued up then begin with the newest."""
-
-    _SHED_IN_OVERLOAD = 16  # So many calls were over before they began, within one second.
+    """Runs each call of an async handler as a task of the loop that is running now."""
 
     def __init__(self, node: _native.Handle, name: str, handler: AsyncHandler) -> None:
         self._node, self._name, self._handler = node, name, handler
         self._tasks: set[asyncio.Task[None]] = set()  # The loop keeps only weak references.
         self._overdue: set[asyncio.Task[None]] = set()
-        self._shed_at: collections.deque[float] = collections.deque(maxlen=self._SHED_IN_OVERLOAD)
-        self._backlog: list[AsyncRequest] = []
         self._loop, in_flight = running_loop()
         token = next(in_flight.tokens)
         self._context = _native.rpc_handle_async(in_flight.completions, token, node, name)
@@ -164,21 +156,6 @@ class LoopHandler:
 
     def start(self, responder: _native.Handle, tid: Any, payload: bytes) -> None:
         request = AsyncRequest(responder, tid, payload)
-        if not (self._is_overloaded() and request.has_transaction):
-            return self._begin(request)
-        if not self._backlog:
-            self._loop.call_soon(self._begin_backlog)
-        self._backlog.append(request)
-
-    def _is_overloaded(self) -> bool:
-        return (len(self._shed_at) == self._SHED_IN_OVERLOAD and
-                self._loop.time() - self._shed_at[0] < 1)
-
-    def _begin_backlog(self) -> None:
-        while self._backlog:
-            self._begin(self._backlog.pop())
-
-    def _begin(self, request: AsyncRequest) -> None:
         # This callback has the context of whichever task first used the library in this loop.
         task = contextvars.Context().run(lambda: self._loop.create_task(self._run(request)))
         self._tasks.add(task)
@@ -192,7 +169,6 @@ class LoopHandler:
 
     async def _run(self, request: AsyncRequest) -> None:
         if request.is_caller_gone and self._is_over(request):
-            self._shed_at.append(self._loop.time())
             message = f"the handler {self._name!r} has not begun, because its transaction has ended"
             _respond(request._responder, ("aborted", message.encode(errors="replace"), True))
             return

@@ -97,7 +97,8 @@ struct NodeCounters {
     uint64_t forces = 0;                           // of the protocol
     uint64_t alarms = 0;
     Counts messages_sent = {};  // "prepare", "voted", ...
-    // Sessions, calls and messages: "identity", "stranger", "malformed", "limit", "draining".
+    // Sessions, calls and messages: "identity", "stranger", "malformed", "limit", "draining",
+    // "overload".
     Counts refused = {};
     Counts breadcrumbs_held = {};  // now, by kind
     Counts breadcrumbs_reclaimed = {};

@@ -54,11 +54,11 @@ Result<TaggedCall> CallTags::read(std::string_view tag) const {
                                         "the call's transaction tag is malformed");
 }
 
-Result<void> CallTags::admit(const TaggedCall& call) const {
+Result<void> CallTags::admit(const TaggedCall& call, std::string_view method) const {
     const NodeLife& caller = call.call.tag.caller;
     Result<void> admitted;
     if (!peers_.during(caller, call.session,
-                       [&] { admitted = manager_->remote().admit(call.call); }))
+                       [&] { admitted = manager_->remote().admit(call.call, method); }))
         return session_has_ended(caller);
     return admitted;
 }

@@ -42,7 +42,7 @@ class CallTags final : private HandlerTurns::Host {
     // Errors: invalid_argument.
     Result<TaggedCall> read(std::string_view tag) const;
     // After a success, call Remote::leave. Errors: as Remote::admit; ended (the session).
-    Result<void> admit(const TaggedCall& call) const;
+    Result<void> admit(const TaggedCall& call, std::string_view method) const;
     static tl::unexpected<Error> session_has_ended(const NodeLife& caller);
     HandlerTurns& turns() const { return turns_; }
     static HandlerTurns::Handler::Call handler_of(const TaggedCall& call, std::string_view name);

@@ -4,10 +4,13 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "base/escape.hpp"
+#include "cinnabar/retry.hpp"
 
 namespace cinnabar::node {
 
-std::optional<Admission::Rejection> Admission::try_open(NodeId client) {
+std::optional<Admission::Rejection> Admission::try_open(NodeId client, const FirstCall& call,
+                                                        BacklogPlace& place) {
     std::lock_guard lock(mutex_);
     if (is_draining_)
         return Rejection{Refused::draining, Errc::unavailable,
@@ -19,12 +22,46 @@ std::optional<Admission::Rejection> Admission::try_open(NodeId client) {
                          "client " + text_of(client) + " has " + std::to_string(transactions_max_) +
                              " transactions open at node " + text_of(self_) +
                              ", which is the limit: end one first"};
+    if (Backlog* const backlog = backlog_of(call.method)) {
+        const auto ticket = backlog->try_enter(call.now, call.time_left);
+        if (!ticket)
+            return Rejection{Refused::overload, Errc::aborted,
+                             "node " + text_of(self_) + " is overloaded with calls of " +
+                                 in_quotes(std::string(call.method)) +
+                                 ", and a new transaction would not end in time" +
+                                 std::string(kRetryCanHelp)};
+        place = {backlog, *ticket};
+    }
     ++open_[client];
     return {};
 }
 
-void Admission::on_closed(NodeId client) {
+// A gRPC server may accept any name.
+Backlog* Admission::backlog_of(std::string_view method) {
+    constexpr size_t kMethodsMax = 4096;
+    if (const auto found = backlogs_.find(method); found != backlogs_.end()) return &found->second;
+    if (method.empty() || backlogs_.size() == kMethodsMax) return nullptr;
+    return &backlogs_[std::string(method)];
+}
+
+void Admission::on_closed(NodeId client, const BacklogPlace& place) {
+    const Backlog::Time now = executor_.now();
     std::lock_guard lock(mutex_);
+    count_closed(client);
+    if (place.backlog == nullptr) return;
+    if (place.is_miss)
+        place.backlog->miss(place.ticket, place.given_up.value_or(now), now);
+    else
+        place.backlog->finish(place.ticket, now);
+}
+
+void Admission::on_refused(NodeId client, const BacklogPlace& place) {
+    std::lock_guard lock(mutex_);
+    count_closed(client);
+    if (place.backlog != nullptr) place.backlog->withdraw(place.ticket);
+}
+
+void Admission::count_closed(NodeId client) {
     const auto open = open_.find(client);
     CNB_CHECK(open != open_.end(), {"client", client.value});
     if (--open->second == 0) open_.erase(open);

@@ -1,7 +1,7 @@
 // Admission control: decides whether a client may bring a new transaction to this node.
 //
-// Owns the number of open transactions of each client, the draining flag and the refusal counts.
-// A mutex of its own protects them, and is taken after the node's.
+// Owns the number of open transactions of each client, a Backlog for each method, the draining flag
+// and the refusal counts. A mutex of its own protects them, and is taken after the node's.
 #pragma once
 
 #include <array>
@@ -17,14 +17,15 @@
 #include "cinnabar/result.hpp"
 #include "cinnabar/status.hpp"
 #include "node/operator/reporter.hpp"
+#include "node/remote/backlog.hpp"
 #include "node/transport_types.hpp"
 #include "seam/executor.hpp"
 
 namespace cinnabar::node {
 
 // The names of Refused, which are labels of a metric.
-inline constexpr std::string_view kRefusedNames[] = {"identity", "stranger", "malformed", "limit",
-                                                     "draining"};
+inline constexpr std::string_view kRefusedNames[] = {"identity", "stranger", "malformed",
+                                                     "limit",    "draining", "overload"};
 
 class Admission {
   public:
@@ -42,9 +43,17 @@ class Admission {
           executor_(executor),
           reporter_(reporter) {}
 
+    // The first call of a transaction. One without a method is not subject to overload.
+    struct FirstCall {
+        std::string_view method;
+        Backlog::Time now;
+        std::chrono::milliseconds time_left;
+    };
     // Counts another open transaction of the client, or returns why it may not have one.
-    std::optional<Rejection> try_open(NodeId client);
-    void on_closed(NodeId client);
+    std::optional<Rejection> try_open(NodeId client, const FirstCall& call, BacklogPlace& place);
+    void on_closed(NodeId client, const BacklogPlace& place);
+    // The transaction has not begun after all.
+    void on_refused(NodeId client, const BacklogPlace& place);
     void report(NodeCounters& counters) const;
 
     // --- These call the program, so the caller must not hold the node's mutex. ---
@@ -61,6 +70,9 @@ class Admission {
         Executor::Clock::time_point window_end;
     };
 
+    Backlog* backlog_of(std::string_view method);
+    void count_closed(NodeId client);
+
     const NodeId self_;
     const uint64_t transactions_max_;
     const Executor& executor_;
@@ -69,6 +81,7 @@ class Admission {
     mutable SpinningMutex mutex_;
     std::map<NodeId, uint64_t, std::less<>, Recycling<std::pair<const NodeId, uint64_t>>>
         open_;  // A client without open transactions has no entry.
+    std::map<std::string, Backlog, std::less<>> backlogs_;  // None is ever removed.
     bool is_draining_ = false;
     std::array<Refusals, std::size(kRefusedNames)> refusals_;
 };

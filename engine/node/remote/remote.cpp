@@ -27,6 +27,15 @@ void adopt_deadline(Branch& branch, Time now, std::chrono::milliseconds time_lef
     timers.set_deadline(branch.timers, now + time_left);
 }
 
+// A handler has returned. A binding that rounds the time left may have ended it a little early.
+void note_if_missed(Branch& branch, Time now) {
+    constexpr std::chrono::milliseconds kRounding{3};
+    BacklogPlace& place = branch.place;
+    if (!place.given_up && now + kRounding >= branch.timers.deadline())
+        place.given_up = std::min(now, branch.timers.deadline());
+    place.is_miss = place.given_up.has_value();
+}
+
 }  // namespace
 
 // --- Calls --------------------------------------------------------------------------------------
@@ -155,7 +164,7 @@ void Remote::call_returned(const commit::CallTag& call,
 }
 
 // The handler is not a participant itself. The participants that it uses enlist on their own.
-Result<void> Remote::admit(const Call& call) {
+Result<void> Remote::admit(const Call& call, std::string_view method) {
     const OnMemoryShortage waits(OnMemoryShortage::wait);
     const Tid& tid = call.tag.tid;
     const NodeId client = call.tag.caller.node;
@@ -170,6 +179,8 @@ Result<void> Remote::admit(const Call& call) {
         }
         driver_.promotion().promote(*old);
     }
+    const Time now = to_.executor.now();
+    BacklogPlace place;
     const bool is_new = old == nullptr || to_.table.find(tid) == nullptr;
     if (is_new) {
         if (to_.outcomes.of(tid).has_logged_outcome(tid))
@@ -179,7 +190,8 @@ Result<void> Remote::admit(const Call& call) {
                             "; if it has only just begun, two nodes have the same id " +
                             text_of(tid.birth.node) +
                             ", or its pool was recreated and not opened as restored");
-        if (const auto rejection = to_.admission.try_open(client)) {
+        if (const auto rejection =
+                to_.admission.try_open(client, {method, now, call.time_left}, place)) {
             lock.unlock();
             return to_.admission.refuse(rejection->why, rejection->code, rejection->message);
         }
@@ -198,18 +210,19 @@ Result<void> Remote::admit(const Call& call) {
             driver_.step(commit::CallArrived{call.tag, {}, ServiceClass::stateless}, actions)
                 .refusal;
         driver_.run_elsewhere(std::move(actions));
-        if (refusal && is_new) to_.admission.on_closed(client);
+        if (refusal && is_new) to_.admission.on_refused(client, place);
         if (refusal) return fail(error_of(tid, *refusal, to_.table));
     }
     Branch& branch = leaf != nullptr ? *leaf : to_.table.branch(tid);
     if (is_new) {
         branch.client = client;
+        branch.place = place;
         branch.key = call.key;
         branch.began_us = call.began_us;
         branch.has_conflicts = call.has_conflicts;
         branch.occupied = call.occupied;
     }
-    adopt_deadline(branch, to_.executor.now(), call.time_left, to_.timers);
+    adopt_deadline(branch, now, call.time_left, to_.timers);
     return {};
 }
 
@@ -231,6 +244,8 @@ void Remote::leave(const commit::CallTag& call, EarlyVote early, Services called
             return;
         driver_.promotion().promote(*branch);
     }
+    if (Branch* const branch = to_.table.find_branch(call.tid))
+        note_if_missed(*branch, to_.executor.now());
     Actions actions;
     const commit::Transaction* transaction = to_.table.find(call.tid);
     const bool reaches_coordinator =
@@ -299,7 +314,12 @@ Actions Remote::accept(const NodeLife& from, const commit::Message& message, uin
     Actions actions;
     std::unique_lock lock(to_.mutex.of(tid));
     driver_.promotion().promote(tid);
-    if (Branch* branch = to_.table.find_branch(tid)) branch->count(message);
+    if (Branch* branch = to_.table.find_branch(tid)) {
+        branch->count(message);
+        const auto* const ended = std::get_if<commit::Ended>(&message);
+        if (ended != nullptr && ended->outcome == Outcome::aborted && !branch->place.given_up)
+            branch->place.given_up = std::min(to_.executor.now(), branch->timers.deadline());
+    }
     if (const auto* inquiry = std::get_if<commit::Inquiry>(&message))
         if (const auto ended = recall_outcome(*inquiry)) {
             to_.stats.of(tid).count_sent(*ended);

@@ -46,8 +46,9 @@ class Remote {
     void call_returned(const commit::CallTag& call, const std::optional<commit::ReplyTag>& reply,
                        Services called = Services::in_this_thread);
     // Registers an incoming call. Its handler must not run if this fails. Errors: as make_call;
-    // over_limit, unavailable (the node drains), permission (the call has the wrong key).
-    Result<void> admit(const Call& call);
+    // over_limit, unavailable (the node drains), permission (the call has the wrong key);
+    // aborted (the node is overloaded with calls of this method).
+    Result<void> admit(const Call& call, std::string_view method = {});
     // Call it before the handler of an admitted call begins. Errors: aborted, timed_out.
     Result<void> check_not_over(const Tid& tid);
     // The handler of an admitted call has returned. Transport::reply says when the reply may leave.

@@ -1,0 +1,81 @@
+// The policy for overload, for the transactions that begin at a node with a call of one name.
+//
+// An overloaded queue that is served in order commits nothing, because each transaction reaches its
+// front just before its deadline. The remedy is to refuse new transactions while the queue is long.
+// The node cannot see where they queue: for a lock, a mutex, an event loop or a processor. So it
+// only counts them from their arrival to their end.
+//
+// The *queue* is the open transactions that have arrived after the latest one that has finished. An
+// earlier one has been overtaken, so whatever it waits for does not hold up a new one. A *miss* is a
+// transaction of the queue that was given up during a call, by its deadline or by its caller.
+//
+// Nothing is refused before all of these have been observed:
+//   1. There have been more misses than finished transactions, for some time.
+//   2. A transaction has recently finished about as late. So the queue moves, and is not stuck.
+// From then on, the queue may be as long as it can be worked off within a share of the time that
+// callers wait (Little's law). That share grows while there is no miss, so a node that meets its
+// deadlines stops refusing, whatever this class has measured.
+//
+// It has no thread and reads no clock. The caller guards it.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <set>
+
+namespace cinnabar::node {
+
+class Backlog {
+  public:
+    using Time = std::chrono::steady_clock::time_point;
+    using Duration = std::chrono::duration<double>;
+
+    struct Ticket {
+        uint64_t number = 0;
+        uint64_t finished_before = 0;
+        Time arrived = {};
+    };
+
+    // Returns nothing if the transaction is refused. Each ticket goes to one of the next three.
+    std::optional<Ticket> try_enter(Time now, Duration time_left);
+    // The transaction has ended in time, with any outcome.
+    void finish(const Ticket& ticket, Time now);
+    void miss(const Ticket& ticket, Time given_up, Time now);
+    // It has ended without any work.
+    void withdraw(const Ticket& ticket);
+
+    uint64_t queue_length() const { return arrivals_ - overtaken_ - left_.size(); }
+
+  private:
+    // This exists while the queue is limited.
+    struct Overload {
+        Duration patience{};  // So long do callers wait at most.
+        Time began;
+        Time until;  // It ends then, unless there is another miss or refusal.
+    };
+
+    void note_evidence(Duration waited, Time now);
+    void overtake_up_to(uint64_t number);
+
+    uint64_t arrivals_ = 0, finished_ = 0;
+    uint64_t overtaken_ = 0;   // No ticket up to this number is in the queue.
+    std::set<uint64_t> left_;  // These later ones have left it without finishing.
+    double rate_ = 0;          // Finished transactions a second, during the latest one's stay.
+
+    uint64_t excess_misses_ = 0;  // A miss raises it, and a finished transaction lowers it.
+    Time excess_since_, last_miss_;
+    Duration slowest_{};  // The longest recent stay of a finished transaction.
+    Time slowest_at_;
+    std::optional<Overload> overload_;
+};
+
+// A transaction keeps this until it ends.
+struct BacklogPlace {
+    Backlog* backlog = nullptr;
+    Backlog::Ticket ticket = {};
+    std::optional<Backlog::Time> given_up = {};  // Its abort has arrived, or its deadline passed.
+    bool is_miss = false;                        // A handler has returned after that.
+};
+
+}  // namespace cinnabar::node

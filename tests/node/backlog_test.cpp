@@ -1,0 +1,185 @@
+// The policy for overload, in front of simulated servers.
+#include "node/remote/backlog.hpp"
+
+#include <gtest/gtest.h>
+
+#include <list>
+#include <random>
+
+#include "seed.hpp"
+
+namespace cinnabar::node {
+namespace {
+
+// All times are in milliseconds.
+constexpr int kPatience = 1000;
+
+struct Server {
+    const char* name = "";
+    size_t workers = 1;
+    bool shares_them = false;  // All calls advance at once, as threads do on processors.
+    bool finishes_dead_calls = false;
+    int calls = 1;  // A transaction makes so many, and each joins the end of the queue.
+    double work = 20;
+    bool is_exponential = false;
+    int deadline = kPatience;  // If it is later, the callers give up by themselves.
+
+    double capacity() const { return 1000.0 * static_cast<double>(workers) / work; }
+};
+
+class Simulation {
+  public:
+    explicit Simulation(const Server& simulated) : server(simulated) {}
+
+    // Offers so many transactions a second, and returns the commits a second.
+    double run(double rate, int seconds) {
+        const uint64_t before = commits;
+        for (int step = 0; step < 1000 * seconds; ++step) {
+            if (rate > 0) arrive(std::poisson_distribution<int>(rate / 1000)(random_));
+            ++now_;
+            give_up();
+            if (!is_stalled) serve();
+        }
+        return static_cast<double>(commits - before) / seconds;
+    }
+    void arrive(int count) {
+        for (; count > 0; --count) {
+            const auto ticket = backlog.try_enter(time(), std::chrono::milliseconds(server.deadline));
+            refusals += !ticket;
+            if (ticket) queue_.push_back({*ticket, now_, server.calls, work_of_call()});
+        }
+    }
+
+    Server server;
+    Backlog backlog;
+    bool is_stalled = false;
+    uint64_t commits = 0, refusals = 0, misses = 0;
+
+  private:
+    struct Transaction {
+        Backlog::Ticket ticket;
+        int arrived, calls_left;
+        double work_left;
+    };
+
+    Backlog::Time time() const { return Backlog::Time() + std::chrono::milliseconds(now_); }
+    double work_of_call() {
+        const double mean = server.work / server.calls;
+        return server.is_exponential ? std::exponential_distribution(1 / mean)(random_) : mean;
+    }
+    bool is_dead(const Transaction& one) const { return now_ - one.arrived >= kPatience; }
+    void end(const Transaction& one) {
+        ++(is_dead(one) ? misses : commits);
+        if (!is_dead(one)) return backlog.finish(one.ticket, time());
+        backlog.miss(one.ticket, one.ticket.arrived + std::chrono::milliseconds(kPatience), time());
+    }
+    void give_up() {
+        if (server.finishes_dead_calls) return;
+        queue_.remove_if([&](const Transaction& one) { return is_dead(one) && (end(one), true); });
+    }
+    void serve() {
+        const size_t served = server.shares_them ? queue_.size() : std::min(server.workers, queue_.size());
+        const double work = std::min(1.0, double(server.workers) / double(served));
+        auto next = queue_.begin();
+        for (size_t count = 0; count < served; ++count) {
+            const auto one = next++;
+            if ((one->work_left -= work) > 1e-9) continue;
+            if (--one->calls_left > 0 && !is_dead(*one)) {
+                one->work_left = work_of_call();
+                queue_.push_back(*one);
+            } else {
+                end(*one);
+            }
+            queue_.erase(one);
+        }
+    }
+
+    std::mt19937_64 random_{test::seed()};
+    int now_ = 3'600'000;
+    std::list<Transaction> queue_;
+};
+
+class Overload : public testing::TestWithParam<Server> {};
+INSTANTIATE_TEST_SUITE_P(
+    Node, Overload,
+    testing::Values(Server{.name = "lock"}, Server{.name = "tight", .work = 100},
+                    Server{.name = "varying", .is_exponential = true},
+                    Server{.name = "mutex", .finishes_dead_calls = true},
+                    Server{.name = "three_calls", .calls = 3, .work = 21},
+                    Server{.name = "pool", .workers = 8, .work = 100},
+                    Server{.name = "processors", .workers = 2, .shares_them = true},
+                    Server{.name = "call_timeouts", .deadline = 60'000}),
+    [](const auto& one) { return one.param.name; });
+
+TEST_P(Overload, KeepsMostOfTheCapacityAndEndsWithTheLoad) {
+    const double capacity = GetParam().capacity();
+    for (const double load : {2, 5}) {
+        Simulation simulation(GetParam());
+        simulation.run(load * capacity, 10);
+        EXPECT_GE(simulation.run(load * capacity, 60), 0.8 * capacity) << load;
+        simulation.run(0.3 * capacity, 10);
+        const uint64_t refusals = simulation.refusals;
+        simulation.run(0.3 * capacity, 10);
+        EXPECT_EQ(simulation.refusals, refusals) << load;
+    }
+}
+
+TEST_P(Overload, NothingIsRefusedWhileDeadlinesAreMet) {
+    const double capacity = GetParam().capacity();
+    Simulation simulation(GetParam());
+    simulation.run(0.6 * capacity, 30);
+    for (int burst = 0; burst < 10; ++burst) {
+        simulation.run(0, 1);
+        simulation.arrive(static_cast<int>(0.9 * capacity));
+    }
+    EXPECT_GT(simulation.commits, 20 * capacity);
+    EXPECT_EQ(simulation.refusals, 0U);
+}
+
+TEST(Backlog, FollowsACapacityThatFalls) {
+    Simulation simulation({});
+    simulation.run(100, 10);
+    simulation.server.work = 200;
+    simulation.run(100, 5);
+    EXPECT_GE(simulation.run(100, 30), 0.7 * simulation.server.capacity());
+}
+
+TEST(Backlog, AQueueThatIsStuckIsNoOverload) {
+    Simulation simulation({});
+    simulation.run(20, 5);
+    simulation.is_stalled = true;
+    simulation.run(20, 10);
+    EXPECT_GT(simulation.misses, 100U);
+    EXPECT_EQ(simulation.refusals, 0U);
+}
+
+TEST(Backlog, ASlowServerWithoutAQueueSoonRefusesNothingAfterAStall) {
+    for (const double work : {300, 600, 900}) {
+        Simulation simulation({.workers = 1000, .work = work});
+        simulation.run(100, 5);
+        simulation.is_stalled = true;
+        simulation.run(100, 2);
+        simulation.is_stalled = false;
+        simulation.run(100, 30);
+        const uint64_t refusals = simulation.refusals;
+        EXPECT_GT(simulation.run(100, 5), 80) << work;
+        EXPECT_EQ(simulation.refusals, refusals) << work;
+    }
+}
+
+TEST(Backlog, CallsThatAreCancelledTogetherAreNoOverload) {
+    using std::chrono::milliseconds;
+    constexpr std::chrono::seconds kDeadline{60};
+    Backlog backlog;
+    const Backlog::Time start = Backlog::Time() + std::chrono::hours(1);
+    backlog.finish(backlog.try_enter(start, kDeadline).value(), start + milliseconds(100));
+    std::vector<Backlog::Ticket> cancelled(50);
+    for (auto& one : cancelled) one = backlog.try_enter(start + milliseconds(100), kDeadline).value();
+    const Backlog::Time later = start + milliseconds(180);
+    for (const auto& one : cancelled) backlog.miss(one, later, later);
+    EXPECT_EQ(backlog.queue_length(), 0U);
+    for (int count = 0; count < 50; ++count) EXPECT_TRUE(backlog.try_enter(later, kDeadline));
+}
+
+}  // namespace
+}  // namespace cinnabar::node
