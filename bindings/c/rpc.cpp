@@ -220,6 +220,10 @@ int32_t cnb_rpc_run_round(cnb_node* node) {
     });
 }
 
+int32_t cnb_rpc_stop_leading(cnb_node* node) {
+    return guarded([&] { rpc_of(*Pin<HeldNode>(node)).stop_leading(); });
+}
+
 int32_t cnb_rpc_get_descriptor(cnb_node* node, int32_t* descriptor) {
     return guarded([&] {
         const Pin<HeldNode> held(node);

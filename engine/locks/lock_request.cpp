@@ -19,6 +19,7 @@ LockRequest::LockRequest(LockQueue& table, const TransactionAge& age, Lock lock,
 Result<void> LockRequest::sleep() {
     CNB_CHECK(waiter_.blocks_thread);
     sleeper_.begin_step([this] { return [this](const Error& error) { withdraw(error); }; });
+    const Guest guest = waits_.executor().admit_guest();
     (void)sleeper_.sleep();
     return verdict();
 }

@@ -2,9 +2,11 @@
 // queue, so that a run is the same each time.
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <span>
 #include <utility>
 
@@ -31,6 +33,23 @@ enum class RoundRole : uint8_t {
     last_job,  // It leads a round, in which no further job is ready.
     batch,     // It leads a round that has further jobs.
     loop,      // It is the program's event loop, and leads.
+};
+
+// A thread keeps this while it sleeps until other nodes or jobs have done something. The executor
+// then leaves that work to no event loop, which may be busy. It may outlive the executor.
+class [[nodiscard]] Guest {
+  public:
+    Guest() = default;
+    // The count includes this one already.
+    explicit Guest(std::shared_ptr<std::atomic<int>> count) : count_(std::move(count)) {}
+    Guest(const Guest&) = delete;
+    Guest& operator=(const Guest&) = delete;
+    ~Guest() {
+        if (count_) --*count_;
+    }
+
+  private:
+    std::shared_ptr<std::atomic<int>> count_;
 };
 
 class Executor {
@@ -74,6 +93,7 @@ class Executor {
     virtual void rejoin_round() {}
     // If the caller leads a round, this takes the sleepers, and wakes them at the round's end.
     virtual void defer_wakeups(Wakeups& /*sleepers*/) {}
+    virtual Guest admit_guest() { return {}; }
 };
 
 }  // namespace cinnabar

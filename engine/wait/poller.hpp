@@ -20,6 +20,7 @@
 
 #include "cinnabar/result.hpp"
 #include "os/file.hpp"
+#include "wait/leadership.hpp"
 
 namespace cinnabar {
 
@@ -69,7 +70,7 @@ class Poller {
 
     // --- Idle threads ---
 
-    enum class Woken : uint8_t { by_timeout, by_call, by_input };
+    using Woken = Leadership::Woken;
     // The kernel wakes the thread that has slept last, so the spare ones reach their timeout.
     Woken sleep(std::optional<std::chrono::milliseconds> time) const;
     void wake_thread() const;

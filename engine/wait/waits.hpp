@@ -69,6 +69,7 @@ class Waits {
     Waits(Executor& executor, Alarm alarm) : executor_(executor), alarm_(std::move(alarm)) {}
 
     Time now() const { return executor_.now(); }
+    Executor& executor() const { return executor_; }
     // A time that would overflow the clock is cut.
     Time deadline_after(std::optional<std::chrono::milliseconds> time) const;
     void run_at(Time when, std::function<void()> task) const {

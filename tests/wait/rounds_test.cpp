@@ -153,6 +153,19 @@ TEST_P(Scheduler, ThreadsTakeOverFromALoopThatIsStuckInItsFirstRound) {
     EXPECT_EQ(count_, 1);
 }
 
+// The loop never calls again, and it is deposed at the earliest when it has left input unread.
+TEST_P(Scheduler, TheThreadsReadForAGuestWhileTheLoopStillLeads) {
+    const auto source = add_source([this] { ++count_; });
+    for (bool has_led = false; !has_led;) {
+        run_loop_until_idle();
+        const int before = count_;
+        const Guest guest = rounds_->admit_guest();
+        source->send();
+        await([&] { return count_ > before; });
+        has_led = rounds_->role() == RoundRole::loop;
+    }
+}
+
 TEST(Poller, AnInterruptionEndsOneWait) {
     const std::unique_ptr<Poller> poller = Poller::open().value();
     poller->interrupt();

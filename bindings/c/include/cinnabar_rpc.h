@@ -86,6 +86,8 @@ int32_t cnb_rpc_remove_peer(cnb_node* node, const char* address);
 // when the descriptor is readable. The node owns the descriptor. Since ABI version 14.
 int32_t cnb_rpc_run_round(cnb_node* node);
 int32_t cnb_rpc_get_descriptor(cnb_node* node, int32_t* descriptor);
+// RpcNode::stop_leading, since ABI version 15.
+int32_t cnb_rpc_stop_leading(cnb_node* node);
 
 // --- handlers -----------------------------------------------------------------------------------
 

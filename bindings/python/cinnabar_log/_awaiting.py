@@ -66,6 +66,10 @@ _loops: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, weakref.ref[InFligh
     weakref.WeakKeyDictionary())
 
 
+#: For each node that a loop may lead, the method that learns of the loops which use it.
+loop_watchers: dict[_native.Handle, Callable[[asyncio.AbstractEventLoop], object]] = {}
+
+
 def running_loop() -> tuple[asyncio.AbstractEventLoop, InFlight]:
     import asyncio
     loop = asyncio.get_running_loop()
@@ -77,9 +81,16 @@ def running_loop() -> tuple[asyncio.AbstractEventLoop, InFlight]:
     return loop, in_flight
 
 
-def completion(start: _Start) -> asyncio.Future[None]:
-    """Starts an operation of the library that goes on if its future is cancelled."""
+def _loop_that_uses(node: _native.Handle | None) -> tuple[asyncio.AbstractEventLoop, InFlight]:
     loop, in_flight = running_loop()
+    if node and (watcher := loop_watchers.get(node)):
+        watcher(loop)
+    return loop, in_flight
+
+
+def completion(start: _Start, node: _native.Handle | None = None) -> asyncio.Future[None]:
+    """Starts an operation of the library that goes on if its future is cancelled."""
+    loop, in_flight = _loop_that_uses(node)
     token = next(in_flight.tokens)
     start(in_flight.completions, token)
     future = in_flight.futures[token] = loop.create_future()
@@ -89,7 +100,7 @@ def completion(start: _Start) -> asyncio.Future[None]:
 async def wait(node: _native.Handle, start: Callable[..., bool | None], *arguments: object) -> Any:
     """Returns the result of start(completions, token, *arguments), which is a wait of the node. It
     is cancelled with its task."""
-    loop, in_flight = running_loop()
+    loop, in_flight = _loop_that_uses(node)
     completions, token = in_flight.completions, next(in_flight.tokens)
     if start(completions, token, *arguments):
         return None

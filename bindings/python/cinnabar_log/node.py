@@ -82,7 +82,8 @@ class Transaction:
         if self._commit is None:
             self._node._owned[self.tid] = self
             try:
-                self._commit = completion(lambda loop, token: loop.commit(token, self._handle))
+                self._commit = completion(lambda loop, token: loop.commit(token, self._handle),
+                                          self._node._handle)
             except BaseException:
                 self._node._owned.pop(self.tid, None)
                 raise

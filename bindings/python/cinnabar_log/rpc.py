@@ -1,5 +1,4 @@
 """Calls between nodes that carry a transaction: cinnabar/rpc.hpp."""
-import contextlib
 import functools
 import os
 import weakref
@@ -10,7 +9,7 @@ from . import _native
 from ._awaiting import wait
 from ._callbacks import check_callback, is_async
 from ._common import Buffer, Closing, Path, choice, milliseconds, wait_in_slices
-from ._leading import Leader, resign
+from ._leading import Lead
 from .errors import InvalidArgument
 from .handlers import (NO_TID, AsyncHandler, Handler as Handler, LoopHandler, prepare_handlers,
                        run_in_thread)
@@ -69,7 +68,8 @@ class RpcNode(Node):
     `plain_text` between processes of one machine.
 
     `early_vote` says when the node votes on its replies, and `early_votes` says it for handlers by
-    their names. The default is "leaf", and on a disk "off". The other options are those of
+    their names. The default is "leaf", and on a disk "off". Unless `loop_leads` is false, an event
+    loop that uses the node also reads and writes its connections. The other options are those of
     RpcOptions."""
 
     def __init__(self, path: Path | None, participants: Iterable[AnyParticipant] = (), *,
@@ -79,7 +79,8 @@ class RpcNode(Node):
                  revocation_list: Path | None = None, can_coordinate: bool = True,
                  peers_only: bool = False, payload_bytes_max: int = 64 << 20,
                  ucx_transports: str = "", early_vote: EarlyVote | None = None,
-                 early_votes: Mapping[str, EarlyVote] | None = None, **node_options: Any) -> None:
+                 early_votes: Mapping[str, EarlyVote] | None = None, loop_leads: bool = True,
+                 **node_options: Any) -> None:
         addresses, identities = _texts(peers), dict(peer_identities or {})
         if unknown := identities.keys() - addresses:
             raise InvalidArgument(f"peer_identities names {min(unknown)!r}, which is not in peers")
@@ -87,7 +88,6 @@ class RpcNode(Node):
             raise InvalidArgument("payload_bytes_max must be at least 1")
         etcd_or_none = etcd or Etcd(())
         self._handlers: list[object] = []
-        self._leader: weakref.ref[Leader] | None = None
         self._rpc_options = (
             [(address, identities.get(address)) for address in addresses],
             (_PLAIN_TEXT if plain_text else 0) | (0 if can_coordinate else _CANNOT_COORDINATE)
@@ -99,17 +99,11 @@ class RpcNode(Node):
             [(name, _early_vote(f"early_votes[{name!r}]", when))
              for name, when in dict(early_votes or {}).items()])
         super().__init__(path, participants, **node_options)
+        self._lead = Lead(self._handle, loop_leads)
+        self._withdraw_lead = weakref.finalize(self, self._lead.withdraw)
 
     def _open_native(self, path: bytes | None, arguments: tuple[Any, ...]) -> _native.Handle:
         return _native.rpc_open(path, arguments, *self._rpc_options, self._handlers)
-
-    def _let_loop_lead(self) -> None:
-        """The first loop that uses the node leads it for as long as it runs."""
-        if self._leader and (leader := self._leader()) and leader.is_active():
-            return
-        resign(self._leader)
-        with contextlib.suppress(OSError):  # Without a descriptor, the node's threads lead.
-            self._leader = weakref.ref(Leader(self))
 
     def handle(self, name: str, handler: Handler | AsyncHandler) -> None:
         """Registers a handler, before serve(). Handlers run concurrently, in threads of the node,
@@ -129,7 +123,7 @@ class RpcNode(Node):
                 raise TypeError(f"the handler {name!r} is an async function, whose body would "
                                 "never run: register it within the event loop") from None
             self._handlers.append(in_loop)
-            self._let_loop_lead()
+            self._lead.offer()
             return
         check_callback(handler, f"the handler {name!r}")
         run = functools.partial(run_in_thread, name, cast(Handler, handler))
@@ -138,7 +132,7 @@ class RpcNode(Node):
 
     def close(self) -> None:
         super().close()
-        resign(self._leader)
+        self._withdraw_lead()
         for handler in self._handlers:
             if isinstance(handler, LoopHandler):
                 handler.cancel_all()
@@ -187,7 +181,7 @@ class RpcNode(Node):
                          timeout: float | None = None) -> bytes:
         """As call(), while the event loop goes on. If it is cancelled or times out while it waits
         for room, it is never sent. Once it has been sent, the handler may yet run."""
-        self._let_loop_lead()
+        self._lead.offer()
         reply: bytes = await wait(self._handle, _native.rpc_call_async, self._handle, tid or NO_TID,
                                   peer, name, payload,
                                   0 if timeout is None else milliseconds(timeout))

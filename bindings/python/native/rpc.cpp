@@ -274,6 +274,8 @@ void add_rpc(py::module_& module) {
     module.def("rpc_run_round", [](const Handle& node) {
         return blocking(PLUGIN(cnb_rpc_run_round), node) == CNB_OK;
     });
+    module.def("rpc_stop_leading",
+               [](const Handle& node) { blocking(PLUGIN(cnb_rpc_stop_leading), node); });
     module.def("rpc_descriptor", [](const Handle& node) {
         int32_t descriptor = -1;
         blocking(PLUGIN(cnb_rpc_get_descriptor), node, &descriptor);

@@ -97,6 +97,7 @@ void Trail::discharge(NodeId client) {
 }
 
 Breadcrumb Trail::add(const Tid& tid, Crumb crumb) {
+    std::call_once(first_breadcrumb_, [this] { relief_.emplace(delayed()); });
     std::lock_guard lock(mutex_);
     crumb.face.number = ++last_number_;
     ++held_[static_cast<size_t>(crumb.face.kind)];

@@ -17,6 +17,7 @@
 #include "base/fork_guard.hpp"
 #include "cinnabar/node.hpp"
 #include "node/log/node_log.hpp"
+#include "node/participants/loop_relief.hpp"
 #include "node/remote/admission.hpp"
 #include "node/transaction_table.hpp"
 #include "seam/executor.hpp"
@@ -101,6 +102,10 @@ class Trail {
     Keeper keepers_[3]{{*this, ServiceClass::immediate},
                        {*this, ServiceClass::standard},
                        {*this, ServiceClass::delayed}};
+
+    // A handler may block, so from the first breadcrumb on no event loop applies an outcome.
+    std::once_flag first_breadcrumb_;
+    std::optional<LoopRelief> relief_;
 
     mutable std::mutex mutex_;  // no other is taken under it
     Crumbs crumbs_;

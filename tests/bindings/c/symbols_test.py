@@ -99,6 +99,7 @@ def test_the_library_for_nodes_adds_its_own_header(source, build, library):
     has_postgres = (build / "bindings/postgres/libcinnabar_postgres.a").exists()
     later = {"cnb_call_wait_async": 2} | {f"cnb_{name}": 3 for name in ADDED_IN_RPC_3}
     later |= {"cnb_rpc_get_descriptor": 4, "cnb_rpc_run_round": 4, "cnb_request_within": 4}
+    later |= {"cnb_rpc_stop_leading": 5}
     added = {f"{name}@@CINNABAR_RPC_{later.get(name, 1)}"
              for name in re.findall(r"\b(cnb_\w+)\(", text)
              if has_postgres or "postgres" not in name}

@@ -451,7 +451,7 @@ async def test_a_loop_that_leads_runs_no_apply_and_leaves_no_descriptor_behind()
                     async with client.begin() as transaction:
                         await client.call_async(transaction, SERVER, "increment")
                 await soon(lambda: counter.value == 5)
-                assert server._leader().is_active() and client._leader().is_active()
+                assert server._lead._leader() and client._lead._leader()
         await asyncio.sleep(0.01)
 
     await use_nodes()
