@@ -28,7 +28,7 @@ ipc_objects(cinnabar_rpc_objects
     session/call_channel.cpp session/call_server.cpp
     session/call_tags.cpp session/hand_overs.cpp session/inbox.cpp session/orders.cpp
     session/incoming_call.cpp session/outgoing_call.cpp session/outbox.cpp
-    session/peers.cpp session/direct_orders.cpp session/known_pools.cpp
+    session/peers.cpp session/direct_orders.cpp session/known_pools.cpp session/reply_spill.cpp
     link/packet_stream.cpp link/carrier.cpp link/connection.cpp
     link/tunnel.cpp link/connector.cpp link/direct_link.cpp link/ucx_control.cpp
     link/ucx_memory.cpp tls/seal.cpp

@@ -12,8 +12,8 @@ namespace cinnabar {
 
 namespace {
 
-// A call from a thread of the program waits this long for a handler that may be its caller.
-constexpr std::chrono::milliseconds kPatienceOfUnknownCall{1000};
+// A thread of the program, or its call, waits this long for a handler that may be waiting for it.
+constexpr std::chrono::milliseconds kPatienceOfThread{1000};
 constexpr size_t kStalledNamesMax = 64;
 // A node cannot have more unanswered calls than this, and each deadlock takes two.
 constexpr size_t kRememberedDeadlocksMax = 65536;
@@ -30,12 +30,23 @@ constexpr const char* kCycleThroughThread =
     "a call from a thread of the program waits for keys of a handler that may have started that "
     "thread; call from the handler's own thread, or retry it with run_transaction, which then runs "
     "its handlers one at a time";
+constexpr const char* kSharedWorker =
+    "two of its calls use the same keys through the same worker thread, and cannot run in turn; "
+    "give the worker all of a handler's work at once, or retry it: the node runs these handlers one "
+    "at a time from now on";
 constexpr const char* kStalled =
     "one of its calls has waited for keys of another for half of the time to its deadline, perhaps "
     "while holding a mutex that the other needs; remove that mutex, or retry it: the node runs "
     "these handlers one at a time from now on";
 constexpr const char* kEndedWhileWaiting =
     "its deadline passed or it was aborted while one of its calls waited for another";
+
+// Unlike std::thread::id, it is not used again.
+uint64_t number_of_thread() {
+    static std::atomic<uint64_t> threads = 0;
+    static constinit thread_local uint64_t own = 0;
+    return own != 0 ? own : own = ++threads;
+}
 
 }  // namespace
 
@@ -155,15 +166,16 @@ void HandlerTurns::sweep(Shard& shard, Guard& guard) {
 // --- Deadlocks and their retries ----------------------------------------------------------------
 
 // The transaction is doomed before any waiter returns, because a handler may ignore the error.
-void HandlerTurns::abort(const Tid& tid, std::string_view why) {
+tl::unexpected<Error> HandlerTurns::abort(const Tid& tid, std::string_view why) {
     host_.doom(tid);
-    const auto failure =
+    auto failure =
         fail(Errc::aborted, "transaction " + text_of(tid) + " must abort: " + std::string(why));
     Guard guard(shards_.of(tid));
     guard.lock_queues();
     TurnGroup* const group = shards_.of(tid).groups.find(tid);
     if (group != nullptr && group->fail_waiters(failure.value()) && why != kEndedWhileWaiting)
         host_.deadlocks().on_deadlock_of_handlers();
+    return failure;
 }
 
 HandlerTurns::Serial HandlerTurns::serial_of(const TurnHolder& handler) {
@@ -273,6 +285,27 @@ void HandlerTurns::Handler::release_turns(Guard& guard) {
 
 // --- Waiting ------------------------------------------------------------------------------------
 
+// Lists the calling thread, unless the node has started it. No handler depends on such a one.
+class HandlerTurns::BlockedThread {
+  public:
+    explicit BlockedThread(HandlerTurns& turns) : turns_(turns) {
+        if (turns_.host_.waits().executor().is_own_thread()) return;
+        const OnMemoryShortage waits(OnMemoryShortage::wait);
+        const LockQueue::Guard guard = LockQueue::lock();
+        is_listed_ = turns_.blocked_threads_.insert(number_of_thread()).second;
+    }
+    BlockedThread(const BlockedThread&) = delete;
+    ~BlockedThread() {
+        if (!is_listed_) return;
+        const LockQueue::Guard guard = LockQueue::lock();
+        turns_.blocked_threads_.erase(number_of_thread());
+    }
+
+  private:
+    HandlerTurns& turns_;
+    bool is_listed_ = false;
+};
+
 // The handler and its group exist as long as the request has no verdict.
 class HandlerTurns::Request final : public LockRequest {
   public:
@@ -281,6 +314,7 @@ class HandlerTurns::Request final : public LockRequest {
                       handler.turns_.host_.deadlocks(), handler.turns_.host_.waits(), next),
           turns_(handler.turns_),
           handler_(handler),
+          table_(table),
           progress_(handler.group_->progress()) {}
 
   private:
@@ -307,15 +341,34 @@ class HandlerTurns::Request final : public LockRequest {
         for (const uint64_t id : waiter().table.handlers_for(waiter()))
             blockers.push_back(handler_.group_->find(id));
         probe(blockers);
+        const auto is_held_up = [this](const TurnHolder* one) {
+            return turns_.blocked_threads_.contains(one->last_thread);
+        };
+        const bool shares_worker = waiter().blocks_thread && std::ranges::any_of(blockers, is_held_up);
+        if (shares_worker && may_pass(blockers, stalled)) {
+            handler_.group_->pass(waiter(), blockers);
+            return nullptr;
+        }
         if (handler_.serial_ == Serial::all) return nullptr;  // A retry would be the same.
-        if (stalled >= kPatienceOfUnknownCall &&
+        if (stalled >= kPatienceOfThread &&
             handler_.holder_.lineage.contains(Lineage::kUnknownHandler) &&
             std::ranges::any_of(blockers, [](auto* one) { return !one->neighbours.empty(); }))
             return kCycleThroughThread;
-        if (stalled < std::max(time_left, DeadlockDetector::kRepeatInterval)) return nullptr;
+        const bool is_through_worker = shares_worker && stalled >= kPatienceOfThread;
+        if (!is_through_worker && stalled < std::max(time_left, DeadlockDetector::kRepeatInterval))
+            return nullptr;
         turns_.note_stall(handler_.holder_.name);
         for (const TurnHolder* blocker : blockers) turns_.note_stall(blocker->name);
-        return kStalled;
+        return is_through_worker ? kSharedWorker : kStalled;
+    }
+
+    // The turns of a handler with a parent outlive it, and the parent may still write those keys.
+    bool may_pass(const std::vector<TurnHolder*>& blockers, std::chrono::milliseconds stalled) const {
+        return (handler_.group_->has_passes() || stalled >= DeadlockDetector::kRepeatInterval) &&
+               std::ranges::all_of(blockers, [this](const TurnHolder* one) {
+                   return table_ != nullptr && one->last_written == table_ &&
+                          one->lineage.ancestors.empty() && one->lineage.is_complete;
+               });
     }
 
     // Returns how long no handler has returned. A pause of the process does not count.
@@ -341,6 +394,7 @@ class HandlerTurns::Request final : public LockRequest {
 
     HandlerTurns& turns_;
     Handler& handler_;
+    const void* const table_;
     uint64_t progress_;
     Clock::time_point checked_at_ = turns_.host_.waits().now();
     Clock::duration stalled_{0};
@@ -353,12 +407,23 @@ bool HandlerTurns::Handler::try_acquire(LockQueue::Waiter& waiter) const {
 
 bool HandlerTurns::Handler::try_take_turn(const void* table, const LockView& lock) {
     Guard guard(shard_);
+    holder_.last_thread = number_of_thread();
+    holder_.last_written.store(nullptr, std::memory_order_relaxed);
     if (!holder_.takes_turns || group_->try_list(holder_, table, lock)) return true;
     const Lock wanted = lock.to_lock();
     guard.lock_queues();
     if (!holder_.takes_turns) return true;
+    holder_.is_out_of_order |= group_->has_passes() && !group_->note_request(holder_, table, wanted);
+    if (holder_.is_out_of_order) return false;
     LockQueue::Waiter waiter{group_->queue_for(table), {{}, tid_}, wanted, nullptr, {}};
     return try_acquire(waiter);
+}
+
+Result<void> HandlerTurns::Handler::abort_if_out_of_order() {
+    if (const Guard guard(shard_); !holder_.is_out_of_order) return {};
+    turns_.note_deadlock(holder_.began_us, Serial::all);
+    turns_.note_stall(holder_.name);
+    return turns_.abort(tid_, kSharedWorker);
 }
 
 std::shared_ptr<HandlerTurns::Request> HandlerTurns::Handler::enqueue(
@@ -374,21 +439,25 @@ std::shared_ptr<HandlerTurns::Request> HandlerTurns::Handler::enqueue(
     waiter.table.enqueue(waiter);
     if (const std::optional<Error>& failure = group_->failure())
         waiter.table.withdraw(waiter, *failure);
-    else if (!LockQueue::cycle_through(waiter).empty())
+    else if (group_->has_passes() || !LockQueue::cycle_through(waiter).empty())
         waiter.wake();
     return request;
 }
 
 Result<void> HandlerTurns::Handler::take_turn(const void* table, const LockView& lock) {
     if (try_take_turn(table, lock)) return {};
+    if (auto in_order = abort_if_out_of_order(); !in_order) return in_order;
+    const BlockedThread blocked(turns_);
     const auto request = enqueue(table, lock.to_lock(), nullptr);
     return request ? request->sleep() : Result<void>();
 }
 
 detail::SteppedWait::Withdraw HandlerTurns::Handler::await_turn(
     const void* table, const Lock& lock, const detail::SteppedWait::Next& next) {
-    if (const auto request = enqueue(table, lock, next)) return request->withdrawal();
-    turns_.host_.waits().run_soon([next] { next({}); });
+    const Result<void> in_order = abort_if_out_of_order();
+    if (const auto request = in_order ? enqueue(table, lock, next) : nullptr)
+        return request->withdrawal();
+    turns_.host_.waits().run_soon([next, in_order] { next(in_order); });
     return [](const Error&) {};
 }
 

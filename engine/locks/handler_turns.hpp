@@ -12,6 +12,10 @@
 // release 0.4.0. One through a mutex or a thread of the program is suspected when no handler has
 // returned for some time. Each dooms the transaction, and the node remembers that for its retry.
 //
+// Handlers may share a worker thread, which then waits for a turn that it has taken itself for
+// another handler. If that one has only just written the keys, the waiter *passes* it after a short
+// stall (passed_turns.hpp). Otherwise the stall counts as a deadlock after a second.
+//
 // Any thread may call any method. LockQueue::lock() is taken before a shard's mutex. Both may be
 // held during Host::send, to keep the messages in order. The node's mutex is not taken under a
 // shard's.
@@ -25,6 +29,7 @@
 #include <string>
 #include <string_view>
 #include <unordered_map>
+#include <unordered_set>
 #include <vector>
 
 #include "base/shards.hpp"
@@ -68,6 +73,7 @@ class HandlerTurns {
     void on_probe(NodeId from, const Tid& tid, DeadlockProbe probe);
 
   private:
+    class BlockedThread;
     class Guard;
     class Request;
     struct Shard {
@@ -82,7 +88,7 @@ class HandlerTurns {
     enum class Serial : uint8_t { none, siblings, all };
 
     void send(const Tid& tid, const TurnGroup::Sends& sends) const;
-    void abort(const Tid& tid, std::string_view why);
+    tl::unexpected<Error> abort(const Tid& tid, std::string_view why);
     void sweep(Shard& shard, Guard& guard);
     Serial serial_of(const TurnHolder& handler);
     void note_deadlock(uint64_t began_us, Serial serial);
@@ -90,6 +96,8 @@ class HandlerTurns {
 
     const Host& host_;
     Sharded<Shard> shards_;
+    // The program's threads that wait for a turn. LockQueue::lock() guards it.
+    std::unordered_set<uint64_t> blocked_threads_;
     std::atomic<bool> has_history_ = false;
     std::mutex history_mutex_;
     // The transactions with a deadlock, by the time of their first attempt.
@@ -150,6 +158,9 @@ class HandlerTurns::Handler {
     // After that has failed, this waits without a thread. Keep the result until `next` is called.
     detail::SteppedWait::Withdraw await_turn(const void* table, const Lock& lock,
                                              const detail::SteppedWait::Next& next);
+    // Its last turn was for a write that has ended. Only a participant that takes the turn anew for
+    // each access may say that.
+    void note_write(const void* table) { holder_.last_written.store(table, std::memory_order_relaxed); }
     // Passes its turns on, and takes no more.
     void give_up_turns();
 
@@ -158,6 +169,7 @@ class HandlerTurns::Handler {
 
     void release_turns(Guard& guard);
     bool try_acquire(LockQueue::Waiter& waiter) const;
+    Result<void> abort_if_out_of_order();
     // Returns null if the handler has its turn without a wait.
     std::shared_ptr<Request> enqueue(const void* table, Lock lock,
                                      const detail::SteppedWait::Next& next);

@@ -21,6 +21,8 @@ class Calls {
   public:
     // While more than this waits for the link, no further handler should begin.
     static constexpr uint64_t kManyReplyBytes = uint64_t{128} << 20;
+    // Beyond this, the driver should keep further replies elsewhere.
+    static constexpr uint64_t kReplyBytesInMemory = 2 * kManyReplyBytes;
 
     struct Arrival {
         enum class Kind : uint8_t {
@@ -59,6 +61,7 @@ class Calls {
     // For bytes that end_request() has left in the window.
     void free_request_bytes(uint64_t bytes) { incoming_window_.remove_bytes(bytes); }
     bool has_many_replies() const { return reply_bytes_ > kManyReplyBytes; }
+    bool has_memory_for_reply() const { return reply_bytes_ <= kReplyBytesInMemory; }
 
     // --- Payloads of several parts ---
 

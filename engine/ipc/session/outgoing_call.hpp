@@ -17,10 +17,13 @@ class CallChannel;
 
 // As the arguments of RpcNode::start_call.
 struct CallRequest {
+    // A worker is a thread of the program that is within a handler (RpcRequest::within).
+    enum class Caller : uint8_t { program, worker, handler };
+
     std::string_view name, payload;
     std::optional<std::chrono::milliseconds> timeout = {}, time_for_room = {};
     bool may_block = true;  // Otherwise a copy of it waits for room.
-    bool is_from_handler = false;
+    Caller caller = Caller::program;
 };
 
 class OutgoingCall final : public detail::Wait<std::string> {
