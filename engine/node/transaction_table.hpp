@@ -93,6 +93,7 @@ class TransactionTable {
     }
     void release_owner(Branch& branch) {
         branch.has_owner = false;
+        branch.handle = nullptr;
         branch.on_end = {};
         branch.abort_reason = nullptr;
         erase_if_unused(branch);

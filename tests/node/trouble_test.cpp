@@ -589,17 +589,24 @@ TEST_P(Trouble, NodesAndServicesThatCannotBe) {
     EXPECT_EQ(code_of(Node::open(path_, node_options({nullptr}))), Errc::invalid_argument);
 }
 
+TEST_P(Trouble, ATransactionThatOutlivesItsNodeHasAborted) {
+    auto node = open_node();
+    std::vector<Transaction> open;
+    std::vector<Ending> endings;
+    while (open.size() < 3)
+        must(node->on_end(open.emplace_back(node->begin()).tid(), ServiceClass::standard, "a note",
+                          [&](Ending how) { endings.push_back(how); }));
+    open.erase(open.begin());
+    node.reset();
+    EXPECT_EQ(endings, std::vector(3, Ending::aborted));
+    EXPECT_EQ(open.front().end().outcome, Outcome::aborted);
+    EXPECT_EQ(code_of(open.front().commit()), Errc::aborted);
+}
+
 TEST_P(Trouble, WhatUsesANodeIsDestroyedBeforeIt) {
     const auto dies = [](const auto& body, const char* words) {
         EXPECT_EXIT(body(), testing::KilledBySignal(SIGABRT), words);
     };
-    dies(
-        [&] {
-            auto node = open_node();
-            const Transaction transaction = node->begin();
-            node.reset();
-        },
-        "every_transaction_is_destroyed_before_its_node");
     dies(
         [&] {
             auto node = open_node();

@@ -17,8 +17,10 @@
 // then the transaction aborts, with the service in the cause, and the others are told. Threads of
 // the node watch deadlines, and call services where no thread of the program should.
 //
-// Ownership. Services outlive the node; Transactions and Works end before it. In a child process
-// after fork whatever can fail fails with `forked`, and destructors leave all as it is.
+// Ownership. Services outlive the node, and Works end before it. A Transaction that is still open
+// when its node is destroyed aborts, and no thread may use it meanwhile. After that, a Transaction
+// may only be moved or destroyed. In a child process after fork whatever can fail fails with
+// `forked`, and destructors leave all as it is.
 #pragma once
 
 #include <chrono>
