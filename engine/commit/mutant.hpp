@@ -34,7 +34,9 @@ namespace cinnabar::commit {
     X(late_call_admitted)      /* after its caller has reported the end */                   \
     X(former_owner_forgotten)  /* and what it called */                                      \
     X(caller_released)         /* when it has only read: nobody else knows whom it called */ \
+    X(shared_force_ignored)    /* what has to wait for it leaves at once */                  \
     X(short_vote_early)        /* The rest are on the short path of node/. */                \
+    X(short_shared_force_ignored)                                                            \
     X(short_outcome_early)                                                                   \
     X(short_ack_early)                                                                       \
     X(short_vote_not_withdrawn)                                                              \

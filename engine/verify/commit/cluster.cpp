@@ -33,6 +33,9 @@ std::vector<std::string> rare_paths() {
             "restarts owing an outcome",
             "is handed over",
             "stands still",
+            "shares a fence",
+            "shares a sync",
+            "fails before a shared force",
             "a client hears no outcome",
             "the register is out of reach",
             "a copy misses a vote",
@@ -300,8 +303,11 @@ void Cluster::begin(const Planned& planned) {
 }
 
 void Cluster::end(Member& owner, const Planned& planned, const Tid& tid) {
-    if (!planned.heir || !owner.hand_over(tid, *planned.heir))
+    if (!planned.heir || !owner.hand_over(tid, *planned.heir)) {
+        if (planned.commits && scenario_.shares_forces() && world_.chance(0.5))
+            return owner.commit_async(tid);
         return owner.end(tid, planned.commits);
+    }
     take("is handed over");
     say(owner, tid, "transfers ownership to node " + text_of(*planned.heir));
 }

@@ -68,6 +68,7 @@ class Cluster {
     // Returns the place of the node with this id, or 0 if no node has it any more.
     NodeId place_of(NodeId name) const;
     const Faults& faults() const { return faults_; }
+    const Scenario& scenario() const { return scenario_; }
     microseconds draw_delay();
     // Does the work of an owner or a handler, and makes its calls. `done` is called after the last.
     void do_job(Member& member, const Tid& tid, const Job& job, std::function<void()> done);
@@ -90,7 +91,6 @@ class Cluster {
     };
 
     // What members ask and tell.
-    const Services& services() const { return scenario_.services; }
     NodeId decision_register() const { return scenario_.registers ? kRegister : NodeId{}; }
     void send(Member& from, NodeId name, const commit::Message& message, uint64_t key);
     void hear(Member& member, const Tid& tid, Ending how);

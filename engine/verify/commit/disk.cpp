@@ -41,7 +41,7 @@ class SimCore final : public LogCore {
     SimCore(pool::Pool pool, size_t segments, std::span<const std::byte> left)
         : LogCore(std::move(pool)),
           space_(first_segments(pool_->space(), segments)),
-          medium_(restored(span_of(space_), left), Domain::cache_line) {
+          medium_(restored(span_of(space_), left), pool_->medium().domain) {
         auto engine = log::Engine<sim::SimWorld>::open(space_, medium_, engine_options(), report_);
         CNB_CHECK(engine.has_value());
         CNB_CHECK(start(std::move(*engine)).has_value());
@@ -64,12 +64,13 @@ class SimCore final : public LogCore {
     sim::CrashMedium medium_;
 };
 
-Disk::Disk(const std::filesystem::path& file) : file_(file) {
+Disk::Disk(const std::filesystem::path& file, Domain domain) : file_(file) {
     std::filesystem::remove(file_);
     const auto made = pool::create_pool(
         file_, {.pool_bytes = pool::pool_bytes_min(kSegmentBytes), .segment_bytes = kSegmentBytes});
     CNB_CHECK(made.has_value());
-    pool_.emplace(pool::Pool::open(file_, {.emulate = Emulate::cache_line}).value());
+    const Emulate emulate = domain == Domain::page ? Emulate::no : Emulate::cache_line;
+    pool_.emplace(pool::Pool::open(file_, {.emulate = emulate}).value());
     const std::span<std::byte> bytes = span_of(first_segments(pool_->space(), kSegmentsMax));
     blank_.assign(bytes.begin(), bytes.end());
 }

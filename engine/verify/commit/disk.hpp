@@ -20,7 +20,8 @@ class SimCore;
 class Disk {
   public:
     // Makes the pool, in a file that is removed with the disk; a folder in memory is fastest.
-    explicit Disk(const std::filesystem::path& file);
+    // The domain is cache_line or page.
+    explicit Disk(const std::filesystem::path& file, Domain domain = Domain::cache_line);
     ~Disk();
     Disk(const Disk&) = delete;
     Disk& operator=(const Disk&) = delete;

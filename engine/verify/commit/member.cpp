@@ -51,6 +51,7 @@ void Member::die() {
         disk_->lose_power(cluster_.world().random());
     else
         cluster_.truth().lose(id_);
+    if (shared_force_) cluster_.take("fails before a shared force");
     is_dying_ = true;
 }
 
@@ -78,6 +79,7 @@ void Member::bury() {
     manager_.reset();
     ledger_.reset();
     tasks_.clear();
+    shared_force_ = nullptr;
     calls_.clear();
     peers_.clear();
     is_dying_ = false;
@@ -170,8 +172,8 @@ Ledger::Surroundings Member::surroundings_of_ledger() {
                         tid, ServiceClass::standard, "locks",
                         [what = std::move(what)](Ending) { what(); });
                 },
-            .unlocks_early = cluster_.services().unlock_early,
-            .record_bytes = cluster_.services().record_bytes};
+            .unlocks_early = cluster_.scenario().services.unlock_early,
+            .record_bytes = cluster_.scenario().services.record_bytes};
 }
 
 // --- other nodes --------------------------------------------------------------------------------
@@ -213,6 +215,15 @@ void Member::end(const Tid& tid, bool commit) {
         CNB_CHECK(manager_->finish(*owned_.at(tid), false, heard).has_value());
 }
 
+void Member::commit_async(const Tid& tid) {
+    const auto heard = [this, manager = manager_.get(), tid](const End& end) {
+        manager->end_async_commit();
+        if (!is_dying_) cluster_.finish(*this, tid, end);
+    };
+    if (!manager_->commit_async(*owned_.at(tid), heard, nullptr)) return end(tid, false);
+    owned_.erase(tid);
+}
+
 bool Member::hand_over(const Tid& tid, NodeId to) {
     const NodeLife heir = cluster_.network_->peer(*this, to);
     if (!heir || !manager_->hand_over(*owned_.at(tid), heir)) return false;
@@ -232,7 +243,10 @@ void Member::call_returned(const commit::CallTag& call,
     if (found == calls_.end()) return;  // it was given up
     const Returned then = std::move(found->second.second);
     calls_.erase(found);
-    manager_->remote().call_returned(call, reply);
+    manager_->remote().call_returned(call, reply,
+                                     cluster_.scenario().shares_forces()
+                                         ? node::Services::elsewhere
+                                         : node::Services::in_this_thread);
     if (is_up()) then(reply);
 }
 
@@ -251,13 +265,41 @@ Time Member::now() const {
 }
 
 void Member::run_at(Time when, std::function<void()> task) {
+    schedule(when, {.has_own_thread = true, .run = std::move(task)});
+}
+
+// A shared force begins a while later, so that packets and failures can come before it.
+void Member::post(Lane lane, std::function<void()> job) {
+    if (lane != Lane::force) return schedule(now(), {.run = std::move(job)});
+    CNB_CHECK(!shared_force_);
+    shared_force_ = std::move(job);
+    cluster_.take(cluster_.scenario().domain == Domain::page ? "shares a sync" : "shares a fence");
+    run_at(now() + cluster_.draw_delay(), [this] { run_shared_force(); });
+}
+
+RoundRole Member::role() const {
+    return is_in_own_thread_ ? RoundRole::none : cluster_.scenario().role;
+}
+
+void Member::schedule(Time when, Task task) {
     tasks_.emplace(when, std::move(task));
     cluster_.world().at(when, in_this_life([this] { when_awake([this] { run_due(); }); }));
 }
 
+// A dead process runs its shared force at once, because a Manager closes only without one.
 void Member::run_due() {
-    while (!tasks_.empty() && tasks_.begin()->first <= now())
-        tasks_.extract(tasks_.begin()).mapped()();
+    for (;;) {
+        if (is_dying_) run_shared_force();
+        if (tasks_.empty() || tasks_.begin()->first > now()) return;
+        const Task task = std::move(tasks_.extract(tasks_.begin()).mapped());
+        const bool was_in_own_thread = std::exchange(is_in_own_thread_, task.has_own_thread);
+        task.run();
+        is_in_own_thread_ = was_in_own_thread;
+    }
+}
+
+void Member::run_shared_force() {
+    if (shared_force_) std::exchange(shared_force_, nullptr)();
 }
 
 void Member::send(NodeId to, const commit::Message& message, uint64_t key) {

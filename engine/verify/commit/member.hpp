@@ -68,6 +68,7 @@ class Member final : private Executor, private node::Transport {
     // The owner's process.
     Tid begin(std::chrono::milliseconds deadline);
     void end(const Tid& tid, bool commit);
+    void commit_async(const Tid& tid);
     // False: it keeps it.
     bool hand_over(const Tid& tid, NodeId to);
 
@@ -78,9 +79,16 @@ class Member final : private Executor, private node::Transport {
 
   private:
     using CallName = std::tuple<Tid, NodeId, uint32_t>;
+    struct Task {
+        bool has_own_thread = false;  // Otherwise it is a job of a round.
+        std::function<void()> run;
+    };
 
     Time now() const override;
     void run_at(Time when, std::function<void()> task) override;
+    void post(Lane lane, std::function<void()> job) override;
+    RoundRole role() const override;
+    bool is_in_loop() override { return role() == RoundRole::loop; }
     void send(NodeId to, const commit::Message& message, uint64_t key) override;
     uint64_t draw_key() override;
     uint64_t proof_of(uint64_t key, NodeId sender) const override;
@@ -88,7 +96,9 @@ class Member final : private Executor, private node::Transport {
     void reply(const commit::CallTag& call, const commit::ReplyTag& tag) override;
     Result<std::unique_ptr<node::Manager>> open();
     Ledger::Surroundings surroundings_of_ledger();
+    void schedule(Time when, Task task);
     void run_due();
+    void run_shared_force();
     void lose_calls(const NodeLife& callee);
 
     Cluster& cluster_;
@@ -99,7 +109,9 @@ class Member final : private Executor, private node::Transport {
     Disk::Copy copy_;           // empty: there is none
     bool is_restored_ = false;  // since the last life
     Time awake_from_;
-    std::multimap<Time, std::function<void()>> tasks_;
+    std::multimap<Time, Task> tasks_;
+    bool is_in_own_thread_ = false;
+    std::function<void()> shared_force_;  // It is posted, and has not begun.
     std::unique_ptr<Ledger> ledger_;
     std::unique_ptr<node::Manager> manager_;
     std::map<NodeId, NodeLife> peers_;

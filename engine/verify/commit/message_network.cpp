@@ -102,7 +102,10 @@ void MessageNetwork::send(Member& from, NodeId name, const commit::Message& mess
     const auto deliver = [this, life = from.life(), message](Member& there) {
         cluster_.say(there, std::visit([](const auto& one) { return one.tid; }, message),
                      "received from " + text_of(life) + ": " + commit::describe(message));
-        there.manager().remote().receive(life, message);
+        if (cluster_.scenario().shares_forces())
+            there.manager().remote().receive_in_round(life, message, 0);
+        else
+            there.manager().remote().receive(life, message);
     };
     if (to.value == 0 || !session(from.id(), to).is_up) {
         const auto tell = [&from, name, message] {
@@ -133,9 +136,12 @@ void MessageNetwork::answer(Member& callee, const node::Call& call, const Job& j
     const commit::CallTag& tag = call.tag;
     cluster_.say(callee, tag.tid, commit::describe(tag));
     const auto admitted = callee.manager().remote().admit(call);
+    const node::Services called = cluster_.scenario().shares_forces()
+                                      ? node::Services::without_waiting
+                                      : node::Services::in_this_thread;
     if (admitted)
-        return cluster_.do_job(callee, tag.tid, job, [&callee, tag] {
-            callee.manager().remote().leave(tag, EarlyVote::leaf);
+        return cluster_.do_job(callee, tag.tid, job, [&callee, tag, called] {
+            callee.manager().remote().leave(tag, EarlyVote::leaf, called);
         });
     cluster_.take("refuses a call");
     cluster_.say(callee, tag.tid, "rejects the call: " + admitted.error().message);

@@ -1,6 +1,7 @@
 #include "verify/commit/scenario.hpp"
 
 #include <algorithm>
+#include <array>
 #include <chrono>
 
 namespace cinnabar::cluster {
@@ -80,6 +81,10 @@ Scenario draw_scenario(uint64_t seed, uint32_t nodes, uint32_t transactions) {
     if (world.chance(0.2))
         for (uint64_t node = 1; node <= nodes + scenario.clients; ++node)
             if (world.chance(0.4)) scenario.away.push_back({node});
+    if (world.chance(0.3)) scenario.domain = Domain::page;
+    if (world.chance(0.5))
+        scenario.role =
+            std::array{RoundRole::last_job, RoundRole::batch, RoundRole::loop}.at(world.below(3));
     return scenario;
 }
 

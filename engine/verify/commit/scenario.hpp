@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "cinnabar/tid.hpp"
+#include "seam/executor.hpp"
 #include "verify/commit/disk.hpp"
 #include "verify/commit/truth.hpp"
 #include "verify/commit/world.hpp"
@@ -88,8 +89,13 @@ struct Scenario {
     Time safe_from = {};  // no more faults
     // They are gone then, until the others have settled what they can without them.
     std::vector<NodeId> away = {};
+    Domain domain = Domain::cache_line;  // With `page`, the logs are on disks.
+    RoundRole role = RoundRole::none;    // of the thread that reads packets and runs jobs
     // If it is empty, the network is a MessageNetwork.
     std::function<std::unique_ptr<Network>(Cluster&)> make_network = {};
+
+    // Whether packets, handlers and owners leave their forces to the node's ForceQueue.
+    bool shares_forces() const { return domain == Domain::page || role != RoundRole::none; }
 };
 
 Scenario draw_scenario(uint64_t seed, uint32_t nodes, uint32_t transactions);

@@ -42,11 +42,14 @@ Simulator::~Simulator() {
 }
 
 Report Simulator::play(const Scenario& scenario, bool tells) {
-    while (disks_.size() < scenario.nodes)
-        disks_.push_back(std::make_unique<Disk>(folder_ / std::to_string(disks_.size() + 1)));
+    std::vector<std::unique_ptr<Disk>>& disks = disks_[scenario.domain];
+    const std::string kind = scenario.domain == Domain::page ? "disk-" : "memory-";
+    while (disks.size() < scenario.nodes)
+        disks.push_back(std::make_unique<Disk>(folder_ / (kind + std::to_string(disks.size() + 1)),
+                                               scenario.domain));
     World world(scenario.seed);
     if (tells) world.tell_story();
-    Cluster cluster(world, std::span(disks_).first(scenario.nodes), scenario);
+    Cluster cluster(world, std::span(disks).first(scenario.nodes), scenario);
     cluster.run(scenario.safe_from);
     const uint64_t crash_points = cluster.crash_points();
     cluster.end_faults();

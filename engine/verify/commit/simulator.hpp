@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <filesystem>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -36,7 +37,7 @@ class Simulator {
 
   private:
     std::filesystem::path folder_;
-    std::vector<std::unique_ptr<Disk>> disks_;
+    std::map<Domain, std::vector<std::unique_ptr<Disk>>> disks_;
 };
 
 }  // namespace cinnabar::cluster
