@@ -1,14 +1,14 @@
 cinnabar_room(node
-    SOURCES driver.cpp errors.cpp manager.cpp node.cpp opening.cpp outcome_cache.cpp owner_path.cpp
-            promotion.cpp sharded_machine.cpp short_steps.cpp stepper.cpp tid_allocator.cpp
-            timer_queue.cpp
+    SOURCES driver.cpp errors.cpp manager.cpp node.cpp opening.cpp outcome_cache.cpp
+            sharded_machine.cpp stepper.cpp tid_allocator.cpp timer_queue.cpp
+            short/leaf_path.cpp short/owner_path.cpp short/promotion.cpp short/short_steps.cpp
             log/checkpoints.cpp log/force_queue.cpp log/last_checkpoint.cpp log/node_log.cpp
             log/node_pool.cpp log/outcome_space.cpp log/records.cpp log/recovery.cpp
             log/relocation.cpp log/space_reclaimer.cpp log/state_stream.cpp
             participants/breadcrumbs.cpp participants/participant_log.cpp
             participants/participants.cpp participants/loop_relief.cpp participants/trail.cpp
             remote/ack_queue.cpp remote/admission.cpp remote/backlog.cpp remote/call_graph.cpp
-            remote/leaf_path.cpp remote/peer_table.cpp remote/remote.cpp remote/restore_check.cpp
+            remote/peer_table.cpp remote/remote.cpp remote/restore_check.cpp
             operator/metric_families.cpp operator/operators.cpp operator/reporter.cpp
             operator/status.cpp operator/status_view.cpp
     USES commit log

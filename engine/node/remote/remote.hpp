@@ -8,7 +8,7 @@
 #include <optional>
 
 #include "node/driver.hpp"
-#include "node/remote/leaf_path.hpp"
+#include "node/short/leaf_path.hpp"
 #include "node/remote/peer_table.hpp"
 #include "node/remote/restore_check.hpp"
 #include "node/tid_allocator.hpp"

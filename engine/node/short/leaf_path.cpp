@@ -1,11 +1,11 @@
-#include "node/remote/leaf_path.hpp"
+#include "node/short/leaf_path.hpp"
 
 #include <algorithm>
 #include <utility>
 
 #include "base/memory_shortage.hpp"
 #include "commit/mutant.hpp"
-#include "node/short_steps.hpp"
+#include "node/short/short_steps.hpp"
 
 namespace cinnabar::node {
 

@@ -1,4 +1,4 @@
-#include "node/promotion.hpp"
+#include "node/short/promotion.hpp"
 
 #include <algorithm>
 #include <utility>

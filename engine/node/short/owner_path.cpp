@@ -1,10 +1,10 @@
-#include "node/owner_path.hpp"
+#include "node/short/owner_path.hpp"
 
 #include <algorithm>
 #include <utility>
 
 #include "commit/mutant.hpp"
-#include "node/short_steps.hpp"
+#include "node/short/short_steps.hpp"
 
 namespace cinnabar::node {
 

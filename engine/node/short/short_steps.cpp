@@ -1,4 +1,4 @@
-#include "node/short_steps.hpp"
+#include "node/short/short_steps.hpp"
 
 #include "base/crash_place.hpp"
 

@@ -17,7 +17,7 @@
 #include <optional>
 
 #include "node/participants/gate.hpp"
-#include "node/promotion.hpp"
+#include "node/short/promotion.hpp"
 
 namespace cinnabar::node {
 
