@@ -20,6 +20,8 @@ struct Server {
     bool shares_them = false;  // All calls advance at once, as threads do on processors.
     bool finishes_dead_calls = false;
     int calls = 1;  // A transaction makes so many, and each joins the end of the queue.
+    bool forgets = false;  // The calls leave nothing behind, so each enters on its own.
+    double barging = 0;    // This share of the arrivals goes to the front, as at an unfair mutex.
     double work = 20;
     bool is_exponential = false;
     int deadline = kPatience;  // If it is later, the callers give up by themselves.
@@ -46,7 +48,10 @@ class Simulation {
         for (; count > 0; --count) {
             const auto ticket = backlog.try_enter(time(), std::chrono::milliseconds(server.deadline));
             refusals += !ticket;
-            if (ticket) queue_.push_back({*ticket, now_, server.calls, work_of_call()});
+            if (!ticket) continue;
+            const bool barges = !queue_.empty() && std::bernoulli_distribution(server.barging)(random_);
+            queue_.insert(barges ? std::next(queue_.begin()) : queue_.end(),
+                          {*ticket, now_, server.calls, work_of_call()});
         }
     }
 
@@ -71,7 +76,13 @@ class Simulation {
     void end(const Transaction& one) {
         ++(is_dead(one) ? misses : commits);
         if (!is_dead(one)) return backlog.finish(one.ticket, time());
-        backlog.miss(one.ticket, one.ticket.arrived + std::chrono::milliseconds(kPatience), time());
+        backlog.miss(one.ticket, time() + std::chrono::milliseconds(time_left(one)), time());
+    }
+    int time_left(const Transaction& one) const { return one.arrived + kPatience - now_; }
+    void enter_again(Transaction& one) {
+        backlog.finish(one.ticket, time());
+        const std::chrono::milliseconds left(time_left(one));
+        one.ticket = backlog.try_enter(time(), left, one.ticket.pass + 1).value();
     }
     void give_up() {
         if (server.finishes_dead_calls) return;
@@ -85,6 +96,7 @@ class Simulation {
             const auto one = next++;
             if ((one->work_left -= work) > 1e-9) continue;
             if (--one->calls_left > 0 && !is_dead(*one)) {
+                if (server.forgets) enter_again(*one);
                 one->work_left = work_of_call();
                 queue_.push_back(*one);
             } else {
@@ -106,6 +118,9 @@ INSTANTIATE_TEST_SUITE_P(
                     Server{.name = "varying", .is_exponential = true},
                     Server{.name = "mutex", .finishes_dead_calls = true},
                     Server{.name = "three_calls", .calls = 3, .work = 21},
+                    Server{.name = "three_reads", .calls = 3, .forgets = true, .work = 21},
+                    Server{.name = "ten_reads", .calls = 10, .forgets = true},
+                    Server{.name = "unfair_mutex", .finishes_dead_calls = true, .barging = 0.03},
                     Server{.name = "pool", .workers = 8, .work = 100},
                     Server{.name = "processors", .workers = 2, .shares_them = true},
                     Server{.name = "call_timeouts", .deadline = 60'000}),
@@ -115,6 +130,8 @@ TEST_P(Overload, KeepsMostOfTheCapacityAndEndsWithTheLoad) {
     const double capacity = GetParam().capacity();
     for (const double load : {2, 5}) {
         Simulation simulation(GetParam());
+        // After a sudden jump, threads that share processors may all miss, like a stuck queue.
+        if (GetParam().shares_them) simulation.run(1.5 * capacity, 1);
         simulation.run(load * capacity, 10);
         EXPECT_GE(simulation.run(load * capacity, 60), 0.8 * capacity) << load;
         simulation.run(0.3 * capacity, 10);

@@ -23,7 +23,7 @@ std::optional<Admission::Rejection> Admission::try_open(NodeId client, const Fir
                              " transactions open at node " + text_of(self_) +
                              ", which is the limit: end one first"};
     if (Backlog* const backlog = backlog_of(call.method)) {
-        const auto ticket = backlog->try_enter(call.now, call.time_left);
+        const auto ticket = backlog->try_enter(call.now, call.time_left, call.number);
         if (!ticket)
             return Rejection{Refused::overload, Errc::aborted,
                              "node " + text_of(self_) + " is overloaded with calls of " +

@@ -5,9 +5,13 @@
 // The node cannot see where they queue: for a lock, a mutex, an event loop or a processor. So it
 // only counts them from their arrival to their end.
 //
-// The *queue* is the open transactions that have arrived after the latest one that has finished. An
-// earlier one has been overtaken, so whatever it waits for does not hold up a new one. A *miss* is a
-// transaction of the queue that was given up during a call, by its deadline or by its caller.
+// The *queue* is the open transactions that have not been overtaken. If several later ones finish in
+// a row, then whatever an earlier one waits for does not hold up new ones. A single one may only
+// have been lucky at an unfair mutex. A *miss* is a transaction of the queue that was given up during
+// a call, by its deadline or by its caller.
+//
+// A node forgets a transaction whose call has left nothing behind, so its next call enters again.
+// Such a call is never refused, and a new transaction must have time for all its passes.
 //
 // Nothing is refused before all of these have been observed:
 //   1. There have been more misses than finished transactions, for some time.
@@ -35,10 +39,12 @@ class Backlog {
         uint64_t number = 0;
         uint64_t finished_before = 0;
         Time arrived = {};
+        uint32_t pass = 1;
     };
 
-    // Returns nothing if the transaction is refused. Each ticket goes to one of the next three.
-    std::optional<Ticket> try_enter(Time now, Duration time_left);
+    // `pass` is the number of the transaction's call to this node, from 1. It returns nothing if the
+    // transaction is refused. Each ticket goes to one of the next three.
+    std::optional<Ticket> try_enter(Time now, Duration time_left, uint32_t pass = 1);
     // The transaction has ended in time, with any outcome.
     void finish(const Ticket& ticket, Time now);
     void miss(const Ticket& ticket, Time given_up, Time now);
@@ -50,21 +56,43 @@ class Backlog {
   private:
     // This exists while the queue is limited.
     struct Overload {
-        Duration patience{};  // So long do callers wait at most.
+        Duration patience{};  // So long do callers wait for one pass at most.
         Time began;
         Time until;  // It ends then, unless there is another miss or refusal.
+        double passes = 0, first_passes = 0;  // Older ones count less.
+        Time next_halving = {};
+
+        void count_pass(uint32_t pass, Time now);
+        double mean_passes() const { return (passes + 1) / (first_passes + 1); }
+        Duration patience_for_all_passes() const { return patience * mean_passes(); }
     };
 
-    void note_evidence(Duration waited, Time now);
+    // The misses that finished transactions have not outweighed.
+    struct Evidence {
+        uint64_t excess = 0;  // A miss adds its passes, and each finished pass takes one away.
+        uint64_t misses = 0;
+        Duration waited{};  // by all of them
+        Time since = {};
+
+        Duration mean_wait() const { return waited / static_cast<double>(misses); }
+    };
+    // The transactions that have finished since the last miss or overtaking.
+    struct Streak {
+        uint32_t length = 0;
+        uint64_t first_number = UINT64_MAX;
+    };
+
+    void note_evidence(const Ticket& ticket, Duration waited, Time now);
     void overtake_up_to(uint64_t number);
 
     uint64_t arrivals_ = 0, finished_ = 0;
     uint64_t overtaken_ = 0;   // No ticket up to this number is in the queue.
-    std::set<uint64_t> left_;  // These later ones have left it without finishing.
-    double rate_ = 0;          // Finished transactions a second, during the latest one's stay.
+    std::set<uint64_t> left_;  // These later ones have left it.
+    Streak streak_;
+    double rate_ = 0;          // Finished passes a second, during the latest one's stay.
 
-    uint64_t excess_misses_ = 0;  // A miss raises it, and a finished transaction lowers it.
-    Time excess_since_, last_miss_;
+    Evidence evidence_;
+    Time last_miss_;
     Duration slowest_{};  // The longest recent stay of a finished transaction.
     Time slowest_at_;
     std::optional<Overload> overload_;

@@ -191,7 +191,7 @@ Result<void> Remote::admit(const Call& call, std::string_view method) {
                             text_of(tid.birth.node) +
                             ", or its pool was recreated and not opened as restored");
         if (const auto rejection =
-                to_.admission.try_open(client, {method, now, call.time_left}, place)) {
+                to_.admission.try_open(client, {method, now, call.time_left, call.tag.number}, place)) {
             lock.unlock();
             return to_.admission.refuse(rejection->why, rejection->code, rejection->message);
         }
@@ -238,14 +238,14 @@ Result<void> Remote::check_not_over(const Tid& tid) {
 void Remote::leave(const commit::CallTag& call, EarlyVote early, Services called) {
     const OnMemoryShortage waits(OnMemoryShortage::wait);
     ShardLock lock(to_.mutex.of(call.tid));
-    if (Branch* const branch = to_.table.find_short(call.tid)) {
+    Branch* const branch = to_.table.find_branch(call.tid);
+    if (branch != nullptr) note_if_missed(*branch, to_.executor.now());
+    if (branch != nullptr && branch->is_short()) {
         if (called != Services::elsewhere && peers_.is_connected(call.caller.node) &&
             leaf_path_.end_call(*branch, call.number, early, called, lock))
             return;
         driver_.promotion().promote(*branch);
     }
-    if (Branch* const branch = to_.table.find_branch(call.tid))
-        note_if_missed(*branch, to_.executor.now());
     Actions actions;
     const commit::Transaction* transaction = to_.table.find(call.tid);
     const bool reaches_coordinator =
