@@ -1,5 +1,6 @@
 """Every #include of the engine names a room or a library that the table of rooms allows, and no
-public header names a library that its users need not have.
+public header names a library that its users need not have. The bindings and the command line use
+the product through its public headers.
 
 Usage: includes.py ENGINE FOLDER=FOLDER_BELOW,...=EXTERNAL,... ...
 """
@@ -18,11 +19,33 @@ LIBRARY_OF = (
 )
 WITH_GRPC = re.compile(r"grpc(pp)?/|ipc/grpc/|(ipc/include/)?cinnabar/grpc\.hpp|.*\.grpc\.pb")
 # The state machines have no threads, clocks or sockets.
-PURE = ("commit/", "ipc/core/", "locks/edge_chaser", "locks/lock_probe")
+PURE = ("commit/", "ipc/core/", "locks/edge_chaser", "locks/lock_probe", "locks/wait_die",
+        "ipc/link/backoff", "ipc/link/reading", "ipc/link/write_policy")
 IMPURE = re.compile(r"(thread|mutex|shared_mutex|condition_variable|atomic|unistd\.h)$"
-                    r"|sys/|os/|seam/|ipc/(link|session|tls)/")
+                    r"|sys/|os/|seam/|ipc/(link/(?!backoff)|session/|tls/)")
 # The session core sees only this header of the node, so that other edits do not rebuild it.
 TRANSPORT_TYPES = "node/transport_types.hpp"
+# What the folders beside the engine may include of it, in addition to the public headers. The
+# command line is also the front end of the crash tester and of the simulations.
+ROOMS_OF_USER = {
+    "bindings": ("base/", "os/"),
+    "tools/cli": ("base/", "os/", "crashkit/", "verify/"),
+}
+# A file or folder, a private header that it includes, and the reason.
+EXCEPTIONS = (
+    ("bindings/c/grpc_loader.cpp", "ipc/grpc_module.hpp", "it loads the module that has gRPC"),
+    ("bindings/c/node.cpp", "node/operator/metric_families.hpp", "only C has metrics as text"),
+    ("bindings/c/state.cpp", "node/manager.hpp", "it posts a completion to the node"),
+    ("tools/cli/cinnabar/folder_copy.hpp", "services/files/inode.hpp", "it copies metadata"),
+    ("tools/cli/cinnabar/output.cpp", "pool/pmemobj/probe.hpp", "it warns of volatile memory"),
+    ("tools/cli/cinnabar/raft_output.cpp", "raft/items.hpp", "`dump` decodes Raft's records"),
+    ("tools/cli/cinnabar/verb_create.cpp", "pool/", "it reads the size of a DAX device"),
+    ("tools/cli/node/verb_txn.cpp", "ipc/", "operators' calls have no public client"),
+    ("tools/cli/node/verb_txn.cpp", "node/opening.hpp", "it opens a node without its services"),
+    ("tools/cli/node/verb_txn.cpp", "pool/file/pool_lock.hpp", "it reports a held pool"),
+    ("tools/cli/preload/", "format/layout.hpp", "the tracer needs the size of a page"),
+    ("tools/cli/simulate/", "commit/mutant.hpp", "`--break` names a mutant"),
+)
 INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]', re.MULTILINE)
 HIDDEN = re.compile(r"\w*(libpmem|pmemobj|pmem_|pmem::|grpc)\w*", re.IGNORECASE)
 COMMENT_OR_STRING = re.compile(r'//[^\n]*|/\*.*?\*/|"(?:\\.|[^"\\\n])*"', re.DOTALL)
@@ -81,10 +104,32 @@ def check_public(engine):
                 yield f"{path}:{line_of(text, match.start())}: includes {match.group(2)}"
 
 
+def check_users(engine):
+    root = engine.parent
+    unused = set(EXCEPTIONS)
+    for user, rooms in ROOMS_OF_USER.items():
+        sources = (path for path in (root / user).rglob("*")
+                   if path.suffix in (".c", ".h", ".cpp", ".hpp"))
+        for path in sorted(sources):
+            text = without_comments(path.read_text())
+            for match in INCLUDE.finditer(text):
+                name = match.group(2)
+                if name.startswith(rooms) or not (engine / name).is_file():
+                    continue
+                reasons = {entry for entry in EXCEPTIONS
+                           if str(path.relative_to(root)).startswith(entry[0])
+                           and name.startswith(entry[1])}
+                unused -= reasons
+                if not reasons:
+                    yield f"{path}:{line_of(text, match.start())}: {name} is private to the engine"
+    for user, header, _ in sorted(unused):
+        yield f"{user} no longer includes {header}: remove the exception"
+
+
 def main():
     engine = pathlib.Path(sys.argv[1])
     rooms = [word.split("=") for word in sys.argv[2:]]
-    problems = list(check_public(engine))
+    problems = [*check_public(engine), *check_users(engine)]
     for room, below, external in rooms:
         problems += check_room(engine, room, below.split(","), external.split(","))
     named = [engine / room for room, _, _ in rooms] + [engine / "include"]
