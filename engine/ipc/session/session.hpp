@@ -11,6 +11,7 @@
 #include <string>
 #include <string_view>
 
+#include "ipc/core/urgency.hpp"
 #include "ipc/tls/pem_files.hpp"
 #include "wait/completion.hpp"
 
@@ -19,16 +20,6 @@ namespace cinnabar::ipc {
 struct SessionSlot;
 
 using Packets = std::span<const std::string_view>;
-
-enum class Urgency : uint8_t {
-    immediate,
-    request,          // The same, and a reply will follow.
-    notice,           // It may wait until the thread has no further task.
-    queued_request,   // The same, and a reply will follow.
-    reply,            // The same, and it begins the answer to a request.
-    question,         // The same, and an answer will follow for which no caller reads.
-    acknowledgement,  // It may also wait briefly for the next packet.
-};
 
 // What the packets of one read have contained.
 struct Heard {

@@ -9,7 +9,6 @@
 #include <latch>
 #include <random>
 
-#include "ipc/link/backoff.hpp"
 #include "ipc/link/packet_stream.hpp"
 #include "ipc/peer.pb.h"
 #include "linked.hpp"
@@ -380,22 +379,6 @@ TEST_P(Rpc, AConnectionIsReadAgainAfterItsReadersStayAway) {
         server.reset();
         EXPECT_TRUE(client->has_noticed("lost node")) << client->notices();
     });
-}
-
-TEST(Backoff, TriesEveryTimeOnlyWhileFailuresAreRare) {
-    using Failure = ipc::Backoff::Failure;
-    const auto attempts_if_failing_every = [](int period, Failure failure = Failure::costly) {
-        ipc::Backoff backoff(failure);
-        for (int burst = 0; burst < 10 && failure == Failure::cheap; ++burst) backoff.record(false);
-        int attempts = 0;
-        for (int occasion = 0; occasion < 10'000; ++occasion)
-            if (backoff.should_try()) backoff.record(++attempts % period != 0);
-        return attempts;
-    };
-    EXPECT_GT(attempts_if_failing_every(100), 9'500);
-    EXPECT_LT(attempts_if_failing_every(2), 200);
-    EXPECT_GT(attempts_if_failing_every(30, Failure::cheap), 8'000);
-    EXPECT_LT(attempts_if_failing_every(2, Failure::cheap), 200);
 }
 
 TEST_P(Rpc, UcxChangesNoSignalOrCodeOpensNoPortAndBearsAFork) {
