@@ -4,8 +4,8 @@
 // holder. Both start a search from the holder. Probes may be lost, so the searches are repeated
 // while the requests wait. All requests for one holder share a search.
 //
-// The searches also report what they cannot follow, and WaitDie then chooses the victims. A *review*
-// applies its rules and the node's lock timeout to the requests.
+// The searches also report what they cannot follow, and WaitDie then chooses the victims. A
+// *review* applies its rules and the node's lock timeout to the requests.
 //
 // A request for a handler's turn waits for no other transaction. It is woken with each repeat, and
 // makes its own checks (handler_turns.hpp).

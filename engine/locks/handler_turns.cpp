@@ -32,7 +32,8 @@ constexpr const char* kCycleThroughThread =
     "its handlers one at a time";
 constexpr const char* kSharedWorker =
     "two of its calls use the same keys through the same worker thread, and cannot run in turn; "
-    "give the worker all of a handler's work at once, or retry it: the node runs these handlers one "
+    "give the worker all of a handler's work at once, or retry it: the node runs these handlers "
+    "one "
     "at a time from now on";
 constexpr const char* kStalled =
     "one of its calls has waited for keys of another for half of the time to its deadline, perhaps "
@@ -344,7 +345,8 @@ class HandlerTurns::Request final : public LockRequest {
         const auto is_held_up = [this](const TurnHolder* one) {
             return turns_.blocked_threads_.contains(one->last_thread);
         };
-        const bool shares_worker = waiter().blocks_thread && std::ranges::any_of(blockers, is_held_up);
+        const bool shares_worker =
+            waiter().blocks_thread && std::ranges::any_of(blockers, is_held_up);
         if (shares_worker && may_pass(blockers, stalled)) {
             handler_.group_->pass(waiter(), blockers);
             return nullptr;
@@ -363,7 +365,8 @@ class HandlerTurns::Request final : public LockRequest {
     }
 
     // The turns of a handler with a parent outlive it, and the parent may still write those keys.
-    bool may_pass(const std::vector<TurnHolder*>& blockers, std::chrono::milliseconds stalled) const {
+    bool may_pass(const std::vector<TurnHolder*>& blockers,
+                  std::chrono::milliseconds stalled) const {
         return (handler_.group_->has_passes() || stalled >= DeadlockDetector::kRepeatInterval) &&
                std::ranges::all_of(blockers, [this](const TurnHolder* one) {
                    return table_ != nullptr && one->last_written == table_ &&
@@ -413,7 +416,8 @@ bool HandlerTurns::Handler::try_take_turn(const void* table, const LockView& loc
     const Lock wanted = lock.to_lock();
     guard.lock_queues();
     if (!holder_.takes_turns) return true;
-    holder_.is_out_of_order |= group_->has_passes() && !group_->note_request(holder_, table, wanted);
+    holder_.is_out_of_order |=
+        group_->has_passes() && !group_->note_request(holder_, table, wanted);
     if (holder_.is_out_of_order) return false;
     LockQueue::Waiter waiter{group_->queue_for(table), {{}, tid_}, wanted, nullptr, {}};
     return try_acquire(waiter);

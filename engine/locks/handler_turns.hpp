@@ -160,7 +160,9 @@ class HandlerTurns::Handler {
                                              const detail::SteppedWait::Next& next);
     // Its last turn was for a write that has ended. Only a participant that takes the turn anew for
     // each access may say that.
-    void note_write(const void* table) { holder_.last_written.store(table, std::memory_order_relaxed); }
+    void note_write(const void* table) {
+        holder_.last_written.store(table, std::memory_order_relaxed);
+    }
     // Passes its turns on, and takes no more.
     void give_up_turns();
 

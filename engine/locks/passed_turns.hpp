@@ -1,8 +1,9 @@
 // Keeps the handlers of a transaction serialisable after one has *passed* another, that is, has got
 // a turn that the other still holds (handler_turns.hpp).
 //
-// The handler that was passed now comes first in the serial order. That holds as long as it asks for
-// no keys that another handler has used, so this class records all turns from the first pass on.
+// The handler that was passed now comes first in the serial order. That holds as long as it asks
+// for no keys that another handler has used, so this class records all turns from the first pass
+// on.
 #pragma once
 
 #include <algorithm>

@@ -1,5 +1,5 @@
-// Decides who leads a node's rounds, and which threads must be woken. rounds.hpp explains the roles.
-// It has no thread and reads no clock. The mutex of Rounds guards it.
+// Decides who leads a node's rounds, and which threads must be woken. rounds.hpp explains the
+// roles. It has no thread and reads no clock. The mutex of Rounds guards it.
 //
 // Rounds calls decide() at each release of that mutex, and carries out the result. Afterwards these
 // hold:

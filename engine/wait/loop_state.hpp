@@ -2,7 +2,8 @@
 // mutex of Rounds guards it, but any thread may call leads().
 //
 // The loop takes the lead with each round, and keeps it between them. It loses the lead when it
-// blocks, or leaves work waiting for kPatience. Whether it leads or not, it is in one of three phases:
+// blocks, or leaves work waiting for kPatience. Whether it leads or not, it is in one of three
+// phases:
 //
 //   due       It will run another round without being called.
 //   in_round  It is within Rounds::run_in_loop.

@@ -1,5 +1,6 @@
-// detector_work LOCKS WAITERS: one transaction takes so many locks, before and after a scan begins to
-// wait for it. The waiters of another node queue after the scan, and the searches run for a second.
+// detector_work LOCKS WAITERS: one transaction takes so many locks, before and after a scan begins
+// to wait for it. The waiters of another node queue after the scan, and the searches run for a
+// second.
 #include <list>
 
 #include "locks/deadlock_detector.hpp"

@@ -1,4 +1,7 @@
-"""The work for waiters does not grow with the holder's locks. usage: detector_work_test.py PROGRAM"""
+"""The work for waiters does not grow with the holder's locks.
+
+Usage: detector_work_test.py PROGRAM
+"""
 import re
 import subprocess
 import sys

@@ -19,7 +19,7 @@ struct Server {
     size_t workers = 1;
     bool shares_them = false;  // All calls advance at once, as threads do on processors.
     bool finishes_dead_calls = false;
-    int calls = 1;  // A transaction makes so many, and each joins the end of the queue.
+    int calls = 1;         // A transaction makes so many, and each joins the end of the queue.
     bool forgets = false;  // The calls leave nothing behind, so each enters on its own.
     double barging = 0;    // This share of the arrivals goes to the front, as at an unfair mutex.
     double work = 20;
@@ -46,10 +46,12 @@ class Simulation {
     }
     void arrive(int count) {
         for (; count > 0; --count) {
-            const auto ticket = backlog.try_enter(time(), std::chrono::milliseconds(server.deadline));
+            const auto ticket =
+                backlog.try_enter(time(), std::chrono::milliseconds(server.deadline));
             refusals += !ticket;
             if (!ticket) continue;
-            const bool barges = !queue_.empty() && std::bernoulli_distribution(server.barging)(random_);
+            const bool barges =
+                !queue_.empty() && std::bernoulli_distribution(server.barging)(random_);
             queue_.insert(barges ? std::next(queue_.begin()) : queue_.end(),
                           {*ticket, now_, server.calls, work_of_call()});
         }
@@ -89,7 +91,8 @@ class Simulation {
         queue_.remove_if([&](const Transaction& one) { return is_dead(one) && (end(one), true); });
     }
     void serve() {
-        const size_t served = server.shares_them ? queue_.size() : std::min(server.workers, queue_.size());
+        const size_t served =
+            server.shares_them ? queue_.size() : std::min(server.workers, queue_.size());
         const double work = std::min(1.0, double(server.workers) / double(served));
         auto next = queue_.begin();
         for (size_t count = 0; count < served; ++count) {
@@ -191,7 +194,8 @@ TEST(Backlog, CallsThatAreCancelledTogetherAreNoOverload) {
     const Backlog::Time start = Backlog::Time() + std::chrono::hours(1);
     backlog.finish(backlog.try_enter(start, kDeadline).value(), start + milliseconds(100));
     std::vector<Backlog::Ticket> cancelled(50);
-    for (auto& one : cancelled) one = backlog.try_enter(start + milliseconds(100), kDeadline).value();
+    for (auto& one : cancelled)
+        one = backlog.try_enter(start + milliseconds(100), kDeadline).value();
     const Backlog::Time later = start + milliseconds(180);
     for (const auto& one : cancelled) backlog.miss(one, later, later);
     EXPECT_EQ(backlog.queue_length(), 0U);

@@ -116,9 +116,10 @@ class Model {
                 thread.at = At::in_round;
                 return;
             case At::in_round:
-                thread.at = rules_.try_lead(seat) && take_job(rules_.lanes_of_threads(work_), seat.job)
-                                ? At::in_job
-                                : At::round_end;
+                thread.at =
+                    rules_.try_lead(seat) && take_job(rules_.lanes_of_threads(work_), seat.job)
+                        ? At::in_job
+                        : At::round_end;
                 return;
             case At::round_end: return end_round(thread);
         }
@@ -215,8 +216,8 @@ TEST(Leadership, NoJobOrInputWaitsWhileAllThreadsSleep) {
             ASSERT_NO_FATAL_FAILURE(model.step()) << "run " << run << ", step " << step;
         for (const auto& [what, count] : model.seen) seen[what] += count;
     }
-    for (const char* what : {"deposed", "lingers", "polls", "has a helper", "the loop runs a job",
-                             "the loop shares"})
+    for (const char* what :
+         {"deposed", "lingers", "polls", "has a helper", "the loop runs a job", "the loop shares"})
         EXPECT_GT(seen[what], 0) << what;
 }
 

@@ -6,7 +6,8 @@
 // processes with probes, and abort its youngest too. If a holder is in doubt, or its waits cannot
 // be followed, a younger transaction that spans nodes aborts soon after the table's `patience`
 // (wait-die). It also does if it occupies a thread at a node where the holder has been idle for as
-// long. Other cycles, as through PostgreSQL's locks, end at a deadline or NodeOptions::lock_timeout.
+// long. Other cycles, as through PostgreSQL's locks, end at a deadline or
+// NodeOptions::lock_timeout.
 //
 // Handlers. Those of one transaction's calls run at once. A handler that asks for a lock waits
 // until the others that have asked for a conflicting one have returned (engine/doc/RPC.md).

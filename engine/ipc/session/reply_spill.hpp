@@ -1,5 +1,5 @@
-// Keeps the replies for a slow caller in a temporary file, so that they take no memory. The file has
-// no name, and exists only while it holds a reply.
+// Keeps the replies for a slow caller in a temporary file, so that they take no memory. The file
+// has no name, and exists only while it holds a reply.
 //
 // Any thread may call any method. The mutex is not held during IO.
 #pragma once

@@ -86,7 +86,8 @@ void StatusView::describe_owned(const Branch& branch, TransactionStatus& status)
     const RootState& root = branch.root();
     root.calls.for_each_callee([&](const NodeLife& leaf) {
         status.members.front().callees.push_back(leaf.node);
-        if (stage == Stage::awaits_votes && root.calls.reports().find(leaf.node)->vote == Vote::none)
+        if (stage == Stage::awaits_votes &&
+            root.calls.reports().find(leaf.node)->vote == Vote::none)
             add_awaited(leaf.node, status);
     });
     for (const commit::Report& leaf : root.calls.reports())

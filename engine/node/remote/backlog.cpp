@@ -102,8 +102,9 @@ void Backlog::note_evidence(const Ticket& ticket, Duration waited, Time now) {
     ++evidence_.misses;
     evidence_.waited += waited;
     const Duration wait = evidence_.mean_wait();
-    const bool has_lasted = std::min(evidence_.excess, evidence_.misses) >= kExcessMissesOfOverload &&
-                            now - evidence_.since >= wait / 2;
+    const bool has_lasted =
+        std::min(evidence_.excess, evidence_.misses) >= kExcessMissesOfOverload &&
+        now - evidence_.since >= wait / 2;
     const bool is_moving =
         slowest_ >= wait / 2 && now - slowest_at_ <= kRecent * std::max(wait, slowest_);
     if (!has_lasted || !is_moving) return;

@@ -5,10 +5,10 @@
 // The node cannot see where they queue: for a lock, a mutex, an event loop or a processor. So it
 // only counts them from their arrival to their end.
 //
-// The *queue* is the open transactions that have not been overtaken. If several later ones finish in
-// a row, then whatever an earlier one waits for does not hold up new ones. A single one may only
-// have been lucky at an unfair mutex. A *miss* is a transaction of the queue that was given up during
-// a call, by its deadline or by its caller.
+// The *queue* is the open transactions that have not been overtaken. If several later ones finish
+// in a row, then whatever an earlier one waits for does not hold up new ones. A single one may only
+// have been lucky at an unfair mutex. A *miss* is a transaction of the queue that was given up
+// during a call, by its deadline or by its caller.
 //
 // A node forgets a transaction whose call has left nothing behind, so its next call enters again.
 // Such a call is never refused, and a new transaction must have time for all its passes.
@@ -42,8 +42,8 @@ class Backlog {
         uint32_t pass = 1;
     };
 
-    // `pass` is the number of the transaction's call to this node, from 1. It returns nothing if the
-    // transaction is refused. Each ticket goes to one of the next three.
+    // `pass` is the number of the transaction's call to this node, from 1. It returns nothing if
+    // the transaction is refused. Each ticket goes to one of the next three.
     std::optional<Ticket> try_enter(Time now, Duration time_left, uint32_t pass = 1);
     // The transaction has ended in time, with any outcome.
     void finish(const Ticket& ticket, Time now);
@@ -89,7 +89,7 @@ class Backlog {
     uint64_t overtaken_ = 0;   // No ticket up to this number is in the queue.
     std::set<uint64_t> left_;  // These later ones have left it.
     Streak streak_;
-    double rate_ = 0;          // Finished passes a second, during the latest one's stay.
+    double rate_ = 0;  // Finished passes a second, during the latest one's stay.
 
     Evidence evidence_;
     Time last_miss_;

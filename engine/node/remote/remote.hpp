@@ -8,9 +8,9 @@
 #include <optional>
 
 #include "node/driver.hpp"
-#include "node/short/leaf_path.hpp"
 #include "node/remote/peer_table.hpp"
 #include "node/remote/restore_check.hpp"
+#include "node/short/leaf_path.hpp"
 #include "node/tid_allocator.hpp"
 #include "node/transport_types.hpp"
 

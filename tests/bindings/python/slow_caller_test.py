@@ -16,7 +16,8 @@ import cinnabar_log as cnb
 with cnb.RpcNode(None, peers="{SERVER}", plain_text=True) as node:
     node.wait_for("{SERVER}", 60)
     with node.begin() as transaction:
-        calls = [node.start_call(transaction, "{SERVER}", "get", bytes([n])) for n in range({CALLS})]
+        calls = [node.start_call(transaction, "{SERVER}", "get", bytes([n]))
+                 for n in range({CALLS})]
         for n, call in enumerate(calls):
             assert call.wait() == bytes([n]) * {REPLY_BYTES}
             call.close()
@@ -30,7 +31,7 @@ def bytes_in_files_of(folder):
 
 
 @pytest.mark.parametrize("is_killed", [False, True])
-def test_they_wait_in_a_file_until_they_are_read_or_the_caller_is_gone(pool, monkeypatch, is_killed):
+def test_they_wait_in_a_file_until_read_or_the_caller_is_gone(pool, monkeypatch, is_killed):
     async def get(request):
         begun.append(1)
         await stopped.wait()

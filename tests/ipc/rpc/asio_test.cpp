@@ -59,9 +59,9 @@ TEST_P(Coroutines, AnExceptionReachesTheCallerAndDoomsTheTransaction) {
     handle("error", [&](const RpcResponder&) { return throw_later(lost); });
     handle("other", [](const RpcResponder&) { return throw_later(std::runtime_error("no ore")); });
     handle("at once", [&](const RpcResponder&) -> Answer { throw Error(lost); });
-    for (const auto& [name, code, text] :
-         {std::tuple("error", Errc::aborted, "youngest"), std::tuple("other", Errc::failed, "no ore"),
-          std::tuple("at once", Errc::aborted, "youngest")}) {
+    for (const auto& [name, code, text] : {std::tuple("error", Errc::aborted, "youngest"),
+                                           std::tuple("other", Errc::failed, "no ore"),
+                                           std::tuple("at once", Errc::aborted, "youngest")}) {
         Transaction transaction = client_->rpc->node().begin(kLong);
         const Reply reply = call(transaction, name);
         ASSERT_EQ(code_of(reply), code) << name;

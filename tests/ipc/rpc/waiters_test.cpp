@@ -73,7 +73,8 @@ TEST_P(Waiters, GiveUpAThreadIfTheyHaveTakenAll) {
     must(server_->store.lock_async(writer.tid(), "shared", LockMode::exclusive, [](auto) {}));
     while (calls_.size() < kWaiters) calls_.push_back(start_call(calls_.size(), "put", ""));
     const auto has_ended = [](RpcCall& call) { return call.wait_for({}); };
-    ASSERT_TRUE(soon([&] { return waiting() + std::ranges::count_if(calls_, has_ended) > kWaiters; }));
+    ASSERT_TRUE(
+        soon([&] { return waiting() + std::ranges::count_if(calls_, has_ended) > kWaiters; }));
     must(put(holder));
     EXPECT_GT(server_->rpc->node().counters().deadlocks.at("wait_die"), 0U);
     must(holder.commit());

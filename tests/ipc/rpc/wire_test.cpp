@@ -172,12 +172,9 @@ TEST(Wire, TagsHaveTheBytesOfTheGeneratedCode) {
 TEST(Wire, TheGeneratedCodeReadsALockProbeAndMalformedOnesAreRefused) {
     const std::chrono::system_clock::time_point began(std::chrono::microseconds(77));
     const Tid tid{{{4}, 5}, 6};
-    const LockProbe probe{LockProbe::Kind::idle,
-                          9,
-                          {{{2}, {began, tid}, 8}, {{3}, {{}, tid}}},
-                          1,
-                          true,
-                          std::chrono::milliseconds(70)};
+    const LockProbe probe{
+        LockProbe::Kind::idle,        9, {{{2}, {began, tid}, 8}, {{3}, {{}, tid}}}, 1, true,
+        std::chrono::milliseconds(70)};
     ProtoWriter packet;
     encode(probe, packet);
     const v1::LockProbe stated = parse_packet(packet.view()).value().lock_probe();

@@ -21,8 +21,9 @@
 //   if (!tid) return status_of(tid.error());  // this call must leave no effect
 //
 // Threads: everything may be called from any thread, but serve() and the destructor from one at a
-// time. Ownership: channels, stubs and Transactions end before the node. gRPC does not survive a
-// fork. engine/doc/RPC.md has the rules, engine/doc/OPERATING.md what operators see.
+// time. Ownership: channels and stubs end before the node, which aborts its open Transactions. gRPC
+// does not survive a fork. engine/doc/RPC.md has the rules, engine/doc/OPERATING.md what operators
+// see.
 //
 // This is the one public header with types of gRPC.
 #pragma once
