@@ -203,6 +203,15 @@ def transfers(runs: Runs) -> Table:
         for both in zip(runs.links["transfers"], runs.transfer_counts["results"], strict=True)]
 
 
+def early_votes(runs: Runs) -> Table:
+    row = row_in(runs.links["transfers"], medium="disk", clients=1)
+    return [["the server votes", "transfer", "against the floor"]] + [
+        [name, number(row[key + "us"]["median"]) + " µs",
+         times(row[key + "ratio_to_floor"]["median"])]
+        for name, key in (("on request, which is the default", ""),
+                          ("on its reply", "early_vote_"))]
+
+
 def one_transfer(runs: Runs, ratio: str, **shape: object) -> str:
     return times(row_in(runs.links["transfers"], link="tcp", medium="emulated",
                         **shape)[ratio]["median"])
@@ -412,6 +421,6 @@ def readme(runs: Runs) -> Table:
 TABLES: dict[str, Callable[[Runs], Table]] = {
     table.__name__: table for table in (machine, force, batch, recovery, device, disk,
                                         group_commit, in_flight, local, threads, processes, calls,
-                                        load, etcd, links, transfers, python_nodes, python_loops,
-                                        store, memory, features, backup, rocksdb_plugin,
-                                        raft_engines, raft_store, bindings, readme)}
+                                        load, etcd, links, transfers, early_votes, python_nodes,
+                                        python_loops, store, memory, features, backup,
+                                        rocksdb_plugin, raft_engines, raft_store, bindings, readme)}

@@ -22,6 +22,7 @@ struct Shape {
     bool has_tls = false;
     bool has_event_loops = false;  // Each end has one, in place of a thread for each client.
     uint64_t pool_bytes = CreateOptions().pool_bytes;
+    bool votes_early = false;  // The server names its handler in `early_votes`.
 };
 
 struct Counts {

@@ -138,8 +138,9 @@ class Nodes final : public Contender {
     void open(const bench::Member& member) {
         NodeOptions options{.id = member.id, .services = {&values_}};
         options.log = log_options(shape_);
-        rpc_ = value_or_exit(
-            RpcNode::open(member.pool({shape_.pool_bytes}), options, member.rpc_options()));
+        RpcOptions calls = member.rpc_options();
+        if (shape_.votes_early) calls.early_votes = {{"put", EarlyVote::leaf}};
+        rpc_ = value_or_exit(RpcNode::open(member.pool({shape_.pool_bytes}), options, calls));
     }
 
     void serve(const bench::Member& member, const bench::Channel& parent) {

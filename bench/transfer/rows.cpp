@@ -20,6 +20,10 @@ uint32_t transfers_of_client(const Shape& shape, uint32_t divisor) {
     return std::max(all / divisor / shape.clients, 2U);
 }
 
+bool compares_early_votes(const Shape& shape) {
+    return shape.is_on_disk && shape.clients == 1;
+}
+
 // It runs long enough for checkpoints to have their share.
 Json counts_of(const Entry& nodes, const Shape& shape) {
     const uint32_t transfers = 8 * nodes.transfers;
@@ -43,14 +47,17 @@ std::vector<Entry> make_entries(const Shape& shape, const bench::Scratch& scratc
         std::filesystem::create_directory(scratch / name);
         return scratch / name;
     };
-    Shape plain_text = shape, over_grpc = shape;
+    Shape plain_text = shape, over_grpc = shape, voting_early = shape;
     plain_text.has_tls = false;
     over_grpc.link = Link::grpc;
+    voting_early.votes_early = true;
     std::vector<Entry> entries;
     entries.push_back({"floor", make_floor(shape, own("floor")), transfers});
     entries.push_back({"nodes", make_nodes(shape, own("nodes"), method.counter), transfers});
     if (shape.has_tls)
         entries.push_back({"plain", make_nodes(plain_text, own("plain")), transfers});
+    if (compares_early_votes(shape))
+        entries.push_back({"early", make_nodes(voting_early, own("early")), transfers});
     if (method.with_grpc)
         entries.push_back({"grpc", make_nodes(over_grpc, own("grpc")),
                            transfers_of_client(shape, divisor * kGrpcDivisor)});
@@ -81,6 +88,9 @@ Json measure_here(bench::Run& run, const Shape& shape, const bench::Scratch& scr
                 {"floor_us", bench::quartiles(us.of("floor"))},
                 {"ratio_to_floor", us.ratio("nodes", "floor")}};
     if (shape.has_tls) row["ratio_to_plain_text"] = us.ratio("nodes", "plain");
+    if (compares_early_votes(shape))
+        row.update({{"early_vote_us", bench::quartiles(us.of("early"))},
+                    {"early_vote_ratio_to_floor", us.ratio("early", "floor")}});
     if (method.with_grpc)
         row.update({{"grpc_us", bench::quartiles(us.of("grpc"))},
                     {"ratio_to_grpc", us.ratio("grpc", "nodes")}});
