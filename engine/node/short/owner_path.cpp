@@ -251,7 +251,10 @@ bool OwnerPath::take_ack(Branch& branch, const NodeLife& from,
     if (pending.erase_if([&](const commit::Debt& leaf) { return leaf.node == from; }) == 0)
         return false;
     ++branch.cost.outcome.messages;
-    if (!pending.empty() && !commit::mutant(commit::Mutant::short_acks_not_awaited)) return true;
+    // A promotion replays the acknowledgements, so the machine's mutant must apply here too.
+    if (!pending.empty() && !commit::mutant(commit::Mutant::short_acks_not_awaited) &&
+        !commit::mutant(commit::Mutant::debts_forgotten))
+        return true;
     to_.log.append(commit::Forgotten{ack.tid});
     to_.stats.of(ack.tid).count_outcome(Outcome::committed);
     to_.table.machine().of(ack.tid).note_commit(ack.tid, {});
