@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include <list>
+#include <map>
 #include <random>
 
 #include "seed.hpp"
@@ -185,6 +186,37 @@ TEST(Backlog, ASlowServerWithoutAQueueSoonRefusesNothingAfterAStall) {
         EXPECT_GT(simulation.run(100, 5), 80) << work;
         EXPECT_EQ(simulation.refusals, refusals) << work;
     }
+}
+
+// There is no queue: each call takes 100 ms, and a new one begins every 5 ms.
+TEST(Backlog, CallsThatAreCancelledForOtherReasonsAreNoOverload) {
+    using std::chrono::milliseconds;
+    // A sibling call fails at once, or a hedged call answers first.
+    for (const int cancelled_after : {10, 95}) {
+        Backlog backlog;
+        std::mt19937_64 random(test::seed());
+        std::multimap<int, std::pair<Backlog::Ticket, bool>> ends;
+        for (int step = 0; step < 20'000; ++step) {
+            const Backlog::Time now = Backlog::Time() + std::chrono::hours(1) + milliseconds(step);
+            for (; ends.contains(step); ends.erase(ends.begin())) {
+                const auto& [ticket, is_cancelled] = ends.begin()->second;
+                if (is_cancelled)
+                    backlog.miss(ticket, ticket.arrived + milliseconds(cancelled_after), now);
+                else
+                    backlog.finish(ticket, now);
+            }
+            if (step % 5 != 0) continue;
+            const auto ticket = backlog.try_enter(now, std::chrono::minutes(1));
+            ASSERT_TRUE(ticket) << cancelled_after << " ms, step " << step;
+            ends.emplace(step + 100, std::pair(*ticket, random() % 10 != 0));
+        }
+    }
+}
+
+TEST(Backlog, AServerWithoutAQueueKeepsItsRateWhileManyCallsTakeTooLong) {
+    Simulation simulation({.workers = 1000, .work = 1200, .is_exponential = true});
+    simulation.run(100, 10);
+    EXPECT_GT(simulation.run(100, 60), 50);
 }
 
 TEST(Backlog, CallsThatAreCancelledTogetherAreNoOverload) {

@@ -9,7 +9,8 @@ namespace cinnabar::node {
 
 namespace {
 
-constexpr uint64_t kExcessMissesOfOverload = 8;
+constexpr uint64_t kMissesForEachFinish = 3;
+constexpr uint64_t kExcessOfOverload = 8, kExcessOfRelapse = 4;
 constexpr uint32_t kStreakThatOvertakes = 8;
 // These two are shares of the time that callers wait. The second is added in each such time.
 constexpr double kFirstShare = 0.5, kGrowthOfShare = 0.04;
@@ -42,7 +43,8 @@ std::optional<Backlog::Ticket> Backlog::try_enter(Time now, Duration time_left, 
     if (overload_ && now >= overload_->until) overload_.reset();
     if (overload_ && pass == 1) {
         const Duration patience = overload_->patience_for_all_passes();
-        const double share = kFirstShare + kGrowthOfShare * ((now - last_miss_) / patience);
+        const double share =
+            kFirstShare + kGrowthOfShare * ((now - overload_->last_relapse) / patience);
         const Duration wait = share * std::min(time_left, patience) / overload_->mean_passes();
         if (static_cast<double>(queue_length()) > rate_ * wait.count()) {
             overload_->until = recent_until(now, patience);
@@ -50,18 +52,20 @@ std::optional<Backlog::Ticket> Backlog::try_enter(Time now, Duration time_left, 
         }
     }
     if (overload_) overload_->count_pass(pass, now);
-    return Ticket{++arrivals_, finished_, now, pass};
+    return Ticket{++arrivals_, finished_, now, time_left, pass};
 }
 
 void Backlog::finish(const Ticket& ticket, Time now) {
     ++finished_;
-    if (evidence_.excess > 0 && --evidence_.excess == 0) evidence_ = {};
+    evidence_.excess -= std::min(evidence_.excess, kMissesForEachFinish);
+    if (evidence_.excess == 0) evidence_ = {};
+    const Duration stay = now - ticket.arrived;
+    quickest_ = std::min(quickest_, stay);
     if (ticket.number <= overtaken_) return;
     withdraw(ticket);
     streak_ = {streak_.length + 1, std::min(streak_.first_number, ticket.number)};
     if (streak_.length == kStreakThatOvertakes)
         overtake_up_to(std::exchange(streak_, {}).first_number);
-    const Duration stay = now - ticket.arrived;
     rate_ = rate_of(finished_ - ticket.finished_before, stay);
     if (stay >= slowest_ || now - slowest_at_ > kRecent * slowest_) {
         slowest_ = stay;
@@ -75,13 +79,25 @@ void Backlog::miss(const Ticket& ticket, Time given_up, Time now) {
     if (ticket.number <= overtaken_) return;
     withdraw(ticket);
     const Duration waited = given_up - ticket.arrived;
-    if (!overload_ || now >= overload_->until) return note_evidence(ticket, waited, now);
+    if (!has_waited_long(ticket, waited, now)) return;
+    if (overload_ && now >= overload_->until) overload_.reset();
+    note_evidence(ticket, waited, now);
+    if (!overload_) return consider_overload(now);
+    overload_->patience = std::max(overload_->patience, waited);
+    if (evidence_.excess < kExcessOfRelapse) return;
     // The queue was limited when this one arrived, and the rate has promised too much.
     if (ticket.arrived > overload_->began)
         rate_ = std::min(rate_, rate_of(finished_ - ticket.finished_before + 1, waited));
-    overload_->patience = std::max(overload_->patience, waited);
-    last_miss_ = now;
+    overload_->last_relapse = now;
     overload_->until = recent_until(now, overload_->patience_for_all_passes());
+}
+
+// A caller also gives up because another call has failed, or has answered first. That is a timeout
+// only if it has waited as long as any caller does, and much longer than the work can take.
+bool Backlog::has_waited_long(const Ticket& ticket, Duration waited, Time now) const {
+    if (waited + kRounding >= ticket.time_left) return true;
+    const bool is_known = now - slowest_at_ <= kRecent * slowest_;
+    return waited >= 2 * quickest_ && (!is_known || waited >= 0.75 * slowest_);
 }
 
 void Backlog::withdraw(const Ticket& ticket) {
@@ -92,25 +108,29 @@ void Backlog::withdraw(const Ticket& ticket) {
         left_.insert(ticket.number);
 }
 
-// Calls that a caller cancels together last no time, and are no evidence.
 void Backlog::note_evidence(const Ticket& ticket, Duration waited, Time now) {
     if (evidence_.misses == 0 ||
-        now - last_miss_ > kRecent * std::max(waited, evidence_.mean_wait()))
+        now - evidence_.latest > kRecent * std::max(waited, evidence_.mean_wait()))
         evidence_ = {.since = now};
-    last_miss_ = now;
-    evidence_.excess += ticket.pass;
+    evidence_.latest = now;
+    evidence_.excess += 1 + kMissesForEachFinish * (ticket.pass - 1);
     ++evidence_.misses;
     evidence_.waited += waited;
+}
+
+// Calls that a caller cancels together last no time, and are no evidence.
+void Backlog::consider_overload(Time now) {
     const Duration wait = evidence_.mean_wait();
-    const bool has_lasted =
-        std::min(evidence_.excess, evidence_.misses) >= kExcessMissesOfOverload &&
-        now - evidence_.since >= wait / 2;
+    const bool has_lasted = std::min(evidence_.excess, evidence_.misses) >= kExcessOfOverload &&
+                            now - evidence_.since >= wait / 2;
     const bool is_moving =
         slowest_ >= wait / 2 && now - slowest_at_ <= kRecent * std::max(wait, slowest_);
     if (!has_lasted || !is_moving) return;
     const Duration patience = std::max(wait, slowest_);
-    overload_ = {.patience = patience, .began = now, .until = recent_until(now, patience)};
-    evidence_ = {};
+    overload_ = {.patience = patience,
+                 .began = now,
+                 .last_relapse = now,
+                 .until = recent_until(now, patience)};
 }
 
 void Backlog::overtake_up_to(uint64_t number) {

@@ -14,11 +14,11 @@
 // Such a call is never refused, and a new transaction must have time for all its passes.
 //
 // Nothing is refused before all of these have been observed:
-//   1. There have been more misses than finished transactions, for some time.
+//   1. More than three in four transactions have been misses, for some time.
 //   2. A transaction has recently finished about as late. So the queue moves, and is not stuck.
 // From then on, the queue may be as long as it can be worked off within a share of the time that
-// callers wait (Little's law). That share grows while there is no miss, so a node that meets its
-// deadlines stops refusing, whatever this class has measured.
+// callers wait (Little's law). That share grows until a *relapse* into such misses, so a node that
+// meets its deadlines stops refusing, whatever this class has measured.
 //
 // It has no thread and reads no clock. The caller guards it.
 #pragma once
@@ -39,8 +39,11 @@ class Backlog {
         uint64_t number = 0;
         uint64_t finished_before = 0;
         Time arrived = {};
+        Duration time_left{};
         uint32_t pass = 1;
     };
+    // A binding that rounds the time left may end a call so much before its deadline.
+    static constexpr std::chrono::milliseconds kRounding{3};
 
     // `pass` is the number of the transaction's call to this node, from 1. It returns nothing if
     // the transaction is refused. Each ticket goes to one of the next three.
@@ -57,8 +60,8 @@ class Backlog {
     // This exists while the queue is limited.
     struct Overload {
         Duration patience{};  // So long do callers wait for one pass at most.
-        Time began;
-        Time until;  // It ends then, unless there is another miss or refusal.
+        Time began, last_relapse;
+        Time until;  // It ends then, unless there is another relapse or refusal.
         double passes = 0, first_passes = 0;  // Older ones count less.
         Time next_halving = {};
 
@@ -69,10 +72,10 @@ class Backlog {
 
     // The misses that finished transactions have not outweighed.
     struct Evidence {
-        uint64_t excess = 0;  // A miss adds its passes, and each finished pass takes one away.
+        uint64_t excess = 0;  // The earlier passes of a miss count as if they had not finished.
         uint64_t misses = 0;
         Duration waited{};  // by all of them
-        Time since = {};
+        Time since = {}, latest = {};
 
         Duration mean_wait() const { return waited / static_cast<double>(misses); }
     };
@@ -82,7 +85,9 @@ class Backlog {
         uint64_t first_number = UINT64_MAX;
     };
 
+    bool has_waited_long(const Ticket& ticket, Duration waited, Time now) const;
     void note_evidence(const Ticket& ticket, Duration waited, Time now);
+    void consider_overload(Time now);
     void overtake_up_to(uint64_t number);
 
     uint64_t arrivals_ = 0, finished_ = 0;
@@ -92,8 +97,8 @@ class Backlog {
     double rate_ = 0;  // Finished passes a second, during the latest one's stay.
 
     Evidence evidence_;
-    Time last_miss_;
-    Duration slowest_{};  // The longest recent stay of a finished transaction.
+    Duration quickest_ = Duration::max() / 2;  // The shortest stay of a finished transaction.
+    Duration slowest_{};                       // The longest recent stay of a finished transaction.
     Time slowest_at_;
     std::optional<Overload> overload_;
 };
