@@ -348,6 +348,7 @@ class HandlerTurns::Request final : public LockRequest {
         const bool shares_worker =
             waiter().blocks_thread && std::ranges::any_of(blockers, is_held_up);
         if (shares_worker && may_pass(blockers, stalled)) {
+            note_stall(blockers);
             handler_.group_->pass(waiter(), blockers);
             return nullptr;
         }
@@ -359,15 +360,19 @@ class HandlerTurns::Request final : public LockRequest {
         const bool is_through_worker = shares_worker && stalled >= kPatienceOfThread;
         if (!is_through_worker && stalled < std::max(time_left, DeadlockDetector::kRepeatInterval))
             return nullptr;
+        note_stall(blockers);
+        return is_through_worker ? kSharedWorker : kStalled;
+    }
+
+    void note_stall(const std::vector<TurnHolder*>& blockers) const {
         turns_.note_stall(handler_.holder_.name);
         for (const TurnHolder* blocker : blockers) turns_.note_stall(blocker->name);
-        return is_through_worker ? kSharedWorker : kStalled;
     }
 
     // The turns of a handler with a parent outlive it, and the parent may still write those keys.
     bool may_pass(const std::vector<TurnHolder*>& blockers,
                   std::chrono::milliseconds stalled) const {
-        return (handler_.group_->has_passes() || stalled >= DeadlockDetector::kRepeatInterval) &&
+        return (handler_.group_->has_passes() || stalled >= kPatienceOfThread) &&
                std::ranges::all_of(blockers, [this](const TurnHolder* one) {
                    return table_ != nullptr && one->last_written == table_ &&
                           one->lineage.ancestors.empty() && one->lineage.is_complete;

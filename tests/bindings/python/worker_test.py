@@ -2,6 +2,7 @@
 import asyncio
 import contextlib
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -106,6 +107,24 @@ def test_a_handler_that_was_passed_loses_no_update_when_it_returns_to_the_key(ba
 
     bank.commit(add)
     assert (bank.store.data[b"count"], bank.attempts) == (CALLS, 2)
+
+
+def test_a_handler_that_pauses_between_two_jobs_of_a_pool_keeps_its_turn(bank):
+    def slow(request):
+        threads.submit(bank.store.add, request.tid, b"count").result()
+        has_turn.set()
+        time.sleep(0.3)
+        threads.submit(bank.store.add, request.tid, b"count").result()
+
+    def quick(request):
+        has_turn.wait(60)
+        threads.submit(bank.store.add, request.tid, b"count").result()
+
+    has_turn = threading.Event()
+    with ThreadPoolExecutor(8) as threads:
+        bank._free.set()
+        bank.commit(lambda request: (slow if request.payload == b"0" else quick)(request))
+    assert (bank.store.data, bank.attempts) == ({b"count": CALLS + 1}, 1)
 
 
 def test_a_worker_waits_for_room_for_its_calls(pool):
