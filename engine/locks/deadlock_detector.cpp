@@ -86,9 +86,12 @@ std::map<Tid, std::vector<TransactionStatus::LockWait>> DeadlockDetector::waits(
 // --- The requests -------------------------------------------------------------------------------
 
 void DeadlockDetector::on_wait(LockQueue::Waiter& waiter) {
-    const Waiting waiting{&waiter, draw_number(), executor_.now(),
+    const Waiting waiting{&waiter,
+                          draw_number(),
+                          executor_.now(),
                           waiter.blocks_thread && executor_.is_in_loop(),
-                          executor_.is_own_thread()};
+                          executor_.is_own_thread(),
+                          is_server_thread()};
     waiting_.emplace(waiter.age.tid, waiting);
     has_waiters_ = true;
     if (lock_timeout_) schedule_review(waiting.since + *lock_timeout_);
@@ -270,7 +273,9 @@ std::optional<WaitDie::Request> DeadlockDetector::suspect(const Waiting& waiting
                              .repeat_interval = repeat_interval_of(waiter),
                              .blocks_loop = waiting.blocks_loop,
                              .threads = host_.threads_of(waiter.age.tid)};
-    if (waiter.blocks_thread) add_thread(request.threads, {self_, waiting.is_in_nodes_thread});
+    if (waiter.blocks_thread)
+        add_thread(request.threads,
+                   {self_, waiting.is_in_nodes_thread || waiting.is_in_server_thread});
     if (!wait_die_.may_concern(request)) return {};
     request.holders = waiter.table.holders_for(waiter);
     return request;

@@ -72,7 +72,7 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
         uint64_t number;
         Time since;
         bool blocks_loop;
-        bool is_in_nodes_thread;
+        bool is_in_nodes_thread, is_in_server_thread;
     };
 
     // As LockQueue::Observer.

@@ -9,12 +9,16 @@ namespace cinnabar {
 
 struct OccupiedThread {
     NodeId node;
-    // The node has started it, and starts others as needed. Only a mutex of the program can make
-    // another transaction depend on it.
+    // The node or gRPC has started it, and starts others as needed. Only a mutex of the program can
+    // make another transaction depend on it.
     bool is_replaceable = false;
 
     friend bool operator==(const OccupiedThread&, const OccupiedThread&) = default;
 };
+
+// The calling thread runs a handler of gRPC, so it is replaceable from now on.
+void note_server_thread();
+bool is_server_thread();
 
 // It travels with a call, and lists the callers that wait in a thread, each once.
 using OccupiedThreads = SmallVector<OccupiedThread, 1>;

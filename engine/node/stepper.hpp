@@ -13,6 +13,7 @@
 #include "commit/machine.hpp"
 #include "node/actions.hpp"
 #include "node/log/node_log.hpp"
+#include "node/log/space_reclaimer.hpp"
 #include "node/operator/node_stats.hpp"
 #include "node/outcome_cache.hpp"
 #include "node/participants/participants.hpp"
@@ -39,6 +40,7 @@ class Stepper {
         Executor& executor;
         Transport& transport;
         Reporter& reporter;
+        const SpaceReclaimer& space;
         std::function<void(Branch&)> on_handed_over;  // See Surroundings.
 
         const NodeLife& self() const { return table.options().self; }

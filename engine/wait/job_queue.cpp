@@ -29,7 +29,7 @@ constexpr std::array<LaneLimit, kLaneCount> kLaneLimits = {{
 constexpr size_t kExtraJobsMax = 2048, kWaitingJobsMax = 768;
 // A lane that never runs empty drops its used entries when it has at least so many.
 constexpr size_t kUsedEntriesMin = 256;
-// This is above the number of blocking handlers that a node admits.
+// This is above the number of blocking handlers that a node admits without a contended lock.
 constexpr size_t kRefusableJobsMax = 1022;
 
 constexpr std::chrono::microseconds kQuickJob{60}, kStallingJob{1000};

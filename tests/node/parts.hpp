@@ -110,8 +110,9 @@ struct Parts {
     Participants participants{options, mutex, executor, reporter, table, log, admission};
     ParticipantLog participant_log{mutex, table, log, participants};
     Checkpoints checkpoints{mutex, table, log, participants};
+    SpaceReclaimer space;
     Stepper stepper{{mutex, table, log, outcomes, acks, timers, admission, participants, stats,
-                     executor, transport, reporter, nullptr}};
+                     executor, transport, reporter, space, nullptr}};
 };
 
 inline commit::Prepared prepared(const Tid& tid, const std::vector<ServiceId>& services = {}) {

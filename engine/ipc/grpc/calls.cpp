@@ -8,6 +8,7 @@
 #include "base/crash_place.hpp"
 #include "cinnabar/grpc.hpp"
 #include "ipc/grpc/credentials.hpp"
+#include "locks/occupied_thread.hpp"
 
 namespace cinnabar::ipc {
 
@@ -37,6 +38,7 @@ Result<void> attach_thread(const std::shared_ptr<HandlerTurns::Handler>& handler
     thread_local std::shared_ptr<HandlerTurns::Handler> attached;
     if (attached && attached != handler) attached->give_up_turns();
     attached = handler;
+    note_server_thread();
     return handler->attach();
 }
 

@@ -31,7 +31,9 @@ class CallTags final : private HandlerTurns::Host {
     Result<TaggedCall> begin(const Tid& tid, const Peer& callee,
                              const std::optional<OccupiedThread>& waiting_thread,
                              const Lineage* lineage = nullptr) const;
-    OccupiedThread this_thread() const { return {id(), manager_->executor().is_own_thread()}; }
+    OccupiedThread this_thread() const {
+        return {id(), manager_->executor().is_own_thread() || is_server_thread()};
+    }
     // Call it once after begin(), with the reply's tag if one has arrived. It does not block.
     void end(const TaggedCall& call, std::optional<std::string_view> reply) const;
     // The same, where a reply is given only during Peers::during or a call of the Peers::Host.

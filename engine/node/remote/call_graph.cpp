@@ -33,7 +33,8 @@ CallNeighbours CallGraph::neighbours_of(const Tid& tid) {
 
 void CallGraph::note_conflict(const Tid& tid) {
     const std::lock_guard lock(to_.mutex.of(tid));
-    if (Branch* const branch = to_.table.find_branch(tid)) branch->has_conflicts = true;
+    if (Branch* const branch = to_.table.find_branch(tid))
+        branch->has_conflicts = branch->is_contended = true;
 }
 
 OccupiedThreads CallGraph::threads_of(const Tid& tid) {
@@ -47,14 +48,16 @@ std::chrono::milliseconds CallGraph::idle_time_of(const Tid& tid) {
     Branch* const branch = to_.table.find_branch(tid);
     if (branch == nullptr || !runs_programs_code(*branch)) return {};
     const Time now = to_.executor.now();
-    if (!branch->idle_since) branch->idle_since = now;
+    // The node does not know which writer waits for space.
+    if (!branch->idle_since || to_.space.is_awaited()) branch->idle_since = now;
     // A search comes back after the same interval as the patience, but not to the microsecond.
     return std::chrono::ceil<std::chrono::milliseconds>(now - branch->idle_since.value_or(now));
 }
 
-// Its owner or a handler has control, and waits for no call.
+// Its owner or a handler has control, waits for no call, and is within no participant.
 bool CallGraph::runs_programs_code(const Branch& branch) const {
     if (branch.unsent_calls > 0 || !to_.table.is_undecided(branch.tid)) return false;
+    if (std::ranges::any_of(branch.participations, &Participation::enlistments)) return false;
     if (branch.is_short())
         return branch.path.stage == ShortState::Stage::working &&
                !(branch.is_root() && branch.root().calls.has_open_calls());

@@ -27,11 +27,10 @@ void adopt_deadline(Branch& branch, Time now, std::chrono::milliseconds time_lef
     timers.set_deadline(branch.timers, now + time_left);
 }
 
-// A handler has returned. A binding that rounds the time left may have ended it a little early.
+// A handler has returned.
 void note_if_missed(Branch& branch, Time now) {
-    constexpr std::chrono::milliseconds kRounding{3};
     BacklogPlace& place = branch.place;
-    if (!place.given_up && now + kRounding >= branch.timers.deadline())
+    if (!place.given_up && now + Backlog::kRounding >= branch.timers.deadline())
         place.given_up = std::min(now, branch.timers.deadline());
     place.is_miss = place.given_up.has_value();
 }
@@ -134,10 +133,10 @@ std::optional<NodeId> Remote::absent_awaited_node() {
     return {};
 }
 
-bool Remote::has_conflicts(const Tid& tid) {
+bool Remote::is_contended(const Tid& tid) {
     std::lock_guard lock(to_.mutex.of(tid));
     const Branch* const branch = to_.table.find_branch(tid);
-    return branch != nullptr && branch->has_conflicts;
+    return branch != nullptr && branch->is_contended;
 }
 
 bool Remote::is_undecided(const Tid& tid) {

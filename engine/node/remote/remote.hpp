@@ -37,8 +37,8 @@ class Remote {
     size_t transactions_with(NodeId node);
     // Returns a node with a log for which a transaction waits, and with which there is no session.
     std::optional<NodeId> absent_awaited_node();
-    // As CallNeighbours::has_conflicts.
-    bool has_conflicts(const Tid& tid);
+    // Whether it has waited for a lock at this node, or has been waited for.
+    bool is_contended(const Tid& tid);
     bool is_undecided(const Tid& tid);
     // Returns the present time if the transaction has ended here, or has passed its deadline.
     Time deadline_of(const Tid& tid);
