@@ -174,6 +174,16 @@ TEST(Backlog, AQueueThatIsStuckIsNoOverload) {
     EXPECT_EQ(simulation.refusals, 0U);
 }
 
+TEST(Backlog, AQueueThatMovesAgainAndCatchesUpIsNoOverload) {
+    Simulation simulation({.work = 5});
+    simulation.run(100, 5);
+    simulation.is_stalled = true;
+    simulation.run(100, 3);
+    simulation.is_stalled = false;
+    simulation.run(100, 10);
+    EXPECT_EQ(simulation.refusals, 0U);
+}
+
 TEST(Backlog, ASlowServerWithoutAQueueSoonRefusesNothingAfterAStall) {
     for (const double work : {300, 600, 900}) {
         Simulation simulation({.workers = 1000, .work = work});

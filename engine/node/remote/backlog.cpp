@@ -68,6 +68,10 @@ void Backlog::finish(const Ticket& ticket, Time now) {
         overtake_up_to(std::exchange(streak_, {}).first_number);
     rate_ = rate_of(finished_ - ticket.finished_before, stay);
     if (stay >= slowest_ || now - slowest_at_ > kRecent * slowest_) {
+        // A queue that was stuck has begun to move, and its earlier misses say nothing about that.
+        if (!overload_ && evidence_.misses > 0 && !is_moving(now) &&
+            stay >= evidence_.mean_wait() / 2)
+            evidence_ = {};
         slowest_ = stay;
         slowest_at_ = now;
     }
@@ -118,14 +122,17 @@ void Backlog::note_evidence(const Ticket& ticket, Duration waited, Time now) {
     evidence_.waited += waited;
 }
 
+bool Backlog::is_moving(Time now) const {
+    const Duration wait = evidence_.mean_wait();
+    return slowest_ >= wait / 2 && now - slowest_at_ <= kRecent * std::max(wait, slowest_);
+}
+
 // Calls that a caller cancels together last no time, and are no evidence.
 void Backlog::consider_overload(Time now) {
     const Duration wait = evidence_.mean_wait();
     const bool has_lasted = std::min(evidence_.excess, evidence_.misses) >= kExcessOfOverload &&
                             now - evidence_.since >= wait / 2;
-    const bool is_moving =
-        slowest_ >= wait / 2 && now - slowest_at_ <= kRecent * std::max(wait, slowest_);
-    if (!has_lasted || !is_moving) return;
+    if (!has_lasted || !is_moving(now)) return;
     const Duration patience = std::max(wait, slowest_);
     overload_ = {.patience = patience,
                  .began = now,

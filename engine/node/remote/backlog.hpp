@@ -87,6 +87,7 @@ class Backlog {
 
     bool has_waited_long(const Ticket& ticket, Duration waited, Time now) const;
     void note_evidence(const Ticket& ticket, Duration waited, Time now);
+    bool is_moving(Time now) const;
     void consider_overload(Time now);
     void overtake_up_to(uint64_t number);
 
