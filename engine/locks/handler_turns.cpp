@@ -12,8 +12,10 @@ namespace cinnabar {
 
 namespace {
 
-// A thread of the program, or its call, waits this long for a handler that may be waiting for it.
-constexpr std::chrono::milliseconds kPatienceOfThread{1000};
+// A call from a thread of the program waits this long for a handler that may be its caller.
+constexpr std::chrono::milliseconds kPatienceOfUnknownCall{1000};
+// A worker waits this long for a handler that may need it, but may also have a pool of others.
+constexpr std::chrono::milliseconds kPatienceOfWorker{2000};
 constexpr size_t kStalledNamesMax = 64;
 // A node cannot have more unanswered calls than this, and each deadlock takes two.
 constexpr size_t kRememberedDeadlocksMax = 65536;
@@ -33,8 +35,7 @@ constexpr const char* kCycleThroughThread =
 constexpr const char* kSharedWorker =
     "two of its calls use the same keys through the same worker thread, and cannot run in turn; "
     "give the worker all of a handler's work at once, or retry it: the node runs these handlers "
-    "one "
-    "at a time from now on";
+    "one at a time from now on";
 constexpr const char* kStalled =
     "one of its calls has waited for keys of another for half of the time to its deadline, perhaps "
     "while holding a mutex that the other needs; remove that mutex, or retry it: the node runs "
@@ -167,16 +168,15 @@ void HandlerTurns::sweep(Shard& shard, Guard& guard) {
 // --- Deadlocks and their retries ----------------------------------------------------------------
 
 // The transaction is doomed before any waiter returns, because a handler may ignore the error.
-tl::unexpected<Error> HandlerTurns::abort(const Tid& tid, std::string_view why) {
+void HandlerTurns::abort(const Tid& tid, std::string_view why) {
     host_.doom(tid);
-    auto failure =
+    const auto failure =
         fail(Errc::aborted, "transaction " + text_of(tid) + " must abort: " + std::string(why));
     Guard guard(shards_.of(tid));
     guard.lock_queues();
     TurnGroup* const group = shards_.of(tid).groups.find(tid);
     if (group != nullptr && group->fail_waiters(failure.value()) && why != kEndedWhileWaiting)
         host_.deadlocks().on_deadlock_of_handlers();
-    return failure;
 }
 
 HandlerTurns::Serial HandlerTurns::serial_of(const TurnHolder& handler) {
@@ -315,7 +315,6 @@ class HandlerTurns::Request final : public LockRequest {
                       handler.turns_.host_.deadlocks(), handler.turns_.host_.waits(), next),
           turns_(handler.turns_),
           handler_(handler),
-          table_(table),
           progress_(handler.group_->progress()) {}
 
   private:
@@ -342,41 +341,21 @@ class HandlerTurns::Request final : public LockRequest {
         for (const uint64_t id : waiter().table.handlers_for(waiter()))
             blockers.push_back(handler_.group_->find(id));
         probe(blockers);
-        const auto is_held_up = [this](const TurnHolder* one) {
-            return turns_.blocked_threads_.contains(one->last_thread);
-        };
-        const bool shares_worker =
-            waiter().blocks_thread && std::ranges::any_of(blockers, is_held_up);
-        if (shares_worker && may_pass(blockers, stalled)) {
-            note_stall(blockers);
-            handler_.group_->pass(waiter(), blockers);
-            return nullptr;
-        }
         if (handler_.serial_ == Serial::all) return nullptr;  // A retry would be the same.
-        if (stalled >= kPatienceOfThread &&
+        if (stalled >= kPatienceOfUnknownCall &&
             handler_.holder_.lineage.contains(Lineage::kUnknownHandler) &&
             std::ranges::any_of(blockers, [](auto* one) { return !one->neighbours.empty(); }))
             return kCycleThroughThread;
-        const bool is_through_worker = shares_worker && stalled >= kPatienceOfThread;
+        const auto is_held_up = [this](const TurnHolder* one) {
+            return turns_.blocked_threads_.contains(one->last_thread);
+        };
+        const bool is_through_worker = stalled >= kPatienceOfWorker && waiter().blocks_thread &&
+                                       std::ranges::any_of(blockers, is_held_up);
         if (!is_through_worker && stalled < std::max(time_left, DeadlockDetector::kRepeatInterval))
             return nullptr;
-        note_stall(blockers);
-        return is_through_worker ? kSharedWorker : kStalled;
-    }
-
-    void note_stall(const std::vector<TurnHolder*>& blockers) const {
         turns_.note_stall(handler_.holder_.name);
         for (const TurnHolder* blocker : blockers) turns_.note_stall(blocker->name);
-    }
-
-    // The turns of a handler with a parent outlive it, and the parent may still write those keys.
-    bool may_pass(const std::vector<TurnHolder*>& blockers,
-                  std::chrono::milliseconds stalled) const {
-        return (handler_.group_->has_passes() || stalled >= kPatienceOfThread) &&
-               std::ranges::all_of(blockers, [this](const TurnHolder* one) {
-                   return table_ != nullptr && one->last_written == table_ &&
-                          one->lineage.ancestors.empty() && one->lineage.is_complete;
-               });
+        return is_through_worker ? kSharedWorker : kStalled;
     }
 
     // Returns how long no handler has returned. A pause of the process does not count.
@@ -402,7 +381,6 @@ class HandlerTurns::Request final : public LockRequest {
 
     HandlerTurns& turns_;
     Handler& handler_;
-    const void* const table_;
     uint64_t progress_;
     Clock::time_point checked_at_ = turns_.host_.waits().now();
     Clock::duration stalled_{0};
@@ -416,23 +394,12 @@ bool HandlerTurns::Handler::try_acquire(LockQueue::Waiter& waiter) const {
 bool HandlerTurns::Handler::try_take_turn(const void* table, const LockView& lock) {
     Guard guard(shard_);
     holder_.last_thread = number_of_thread();
-    holder_.last_written.store(nullptr, std::memory_order_relaxed);
     if (!holder_.takes_turns || group_->try_list(holder_, table, lock)) return true;
     const Lock wanted = lock.to_lock();
     guard.lock_queues();
     if (!holder_.takes_turns) return true;
-    holder_.is_out_of_order |=
-        group_->has_passes() && !group_->note_request(holder_, table, wanted);
-    if (holder_.is_out_of_order) return false;
     LockQueue::Waiter waiter{group_->queue_for(table), {{}, tid_}, wanted, nullptr, {}};
     return try_acquire(waiter);
-}
-
-Result<void> HandlerTurns::Handler::abort_if_out_of_order() {
-    if (const Guard guard(shard_); !holder_.is_out_of_order) return {};
-    turns_.note_deadlock(holder_.began_us, Serial::all);
-    turns_.note_stall(holder_.name);
-    return turns_.abort(tid_, kSharedWorker);
 }
 
 std::shared_ptr<HandlerTurns::Request> HandlerTurns::Handler::enqueue(
@@ -448,14 +415,13 @@ std::shared_ptr<HandlerTurns::Request> HandlerTurns::Handler::enqueue(
     waiter.table.enqueue(waiter);
     if (const std::optional<Error>& failure = group_->failure())
         waiter.table.withdraw(waiter, *failure);
-    else if (group_->has_passes() || !LockQueue::cycle_through(waiter).empty())
+    else if (!LockQueue::cycle_through(waiter).empty())
         waiter.wake();
     return request;
 }
 
 Result<void> HandlerTurns::Handler::take_turn(const void* table, const LockView& lock) {
     if (try_take_turn(table, lock)) return {};
-    if (auto in_order = abort_if_out_of_order(); !in_order) return in_order;
     const BlockedThread blocked(turns_);
     const auto request = enqueue(table, lock.to_lock(), nullptr);
     return request ? request->sleep() : Result<void>();
@@ -463,10 +429,8 @@ Result<void> HandlerTurns::Handler::take_turn(const void* table, const LockView&
 
 detail::SteppedWait::Withdraw HandlerTurns::Handler::await_turn(
     const void* table, const Lock& lock, const detail::SteppedWait::Next& next) {
-    const Result<void> in_order = abort_if_out_of_order();
-    if (const auto request = in_order ? enqueue(table, lock, next) : nullptr)
-        return request->withdrawal();
-    turns_.host_.waits().run_soon([next, in_order] { next(in_order); });
+    if (const auto request = enqueue(table, lock, next)) return request->withdrawal();
+    turns_.host_.waits().run_soon([next] { next({}); });
     return [](const Error&) {};
 }
 

@@ -13,8 +13,8 @@
 // returned for some time. Each dooms the transaction, and the node remembers that for its retry.
 //
 // Handlers may share a worker thread, which then waits for a turn that it has taken itself for
-// another handler. If that one has only just written the keys, the waiter *passes* it after a short
-// stall (passed_turns.hpp). Otherwise the stall counts as a deadlock after a second.
+// another handler. That counts as a deadlock after two seconds. The worker must not go on instead,
+// because the keys may guard other state of the program.
 //
 // Any thread may call any method. LockQueue::lock() is taken before a shard's mutex. Both may be
 // held during Host::send, to keep the messages in order. The node's mutex is not taken under a
@@ -88,7 +88,7 @@ class HandlerTurns {
     enum class Serial : uint8_t { none, siblings, all };
 
     void send(const Tid& tid, const TurnGroup::Sends& sends) const;
-    tl::unexpected<Error> abort(const Tid& tid, std::string_view why);
+    void abort(const Tid& tid, std::string_view why);
     void sweep(Shard& shard, Guard& guard);
     Serial serial_of(const TurnHolder& handler);
     void note_deadlock(uint64_t began_us, Serial serial);
@@ -158,11 +158,6 @@ class HandlerTurns::Handler {
     // After that has failed, this waits without a thread. Keep the result until `next` is called.
     detail::SteppedWait::Withdraw await_turn(const void* table, const Lock& lock,
                                              const detail::SteppedWait::Next& next);
-    // Its last turn was for a write that has ended. Only a participant that takes the turn anew for
-    // each access may say that.
-    void note_write(const void* table) {
-        holder_.last_written.store(table, std::memory_order_relaxed);
-    }
     // Passes its turns on, and takes no more.
     void give_up_turns();
 
@@ -171,7 +166,6 @@ class HandlerTurns::Handler {
 
     void release_turns(Guard& guard);
     bool try_acquire(LockQueue::Waiter& waiter) const;
-    Result<void> abort_if_out_of_order();
     // Returns null if the handler has its turn without a wait.
     std::shared_ptr<Request> enqueue(const void* table, Lock lock,
                                      const detail::SteppedWait::Next& next);

@@ -293,16 +293,6 @@ void LockQueue::grant(const Age& age, const Lock& lock, const NestedOwner* handl
     }
 }
 
-void LockQueue::grant_anyway(Waiter& waiter) {
-    dismiss(waiter, {});
-    grant(waiter.age, waiter.lock, waiter.handler);
-}
-
-std::span<const Lock> LockQueue::locks_of(const OwnerId& owner) const {
-    const auto found = owners_.find(owner);
-    return found != owners_.end() ? found->second.locks.all() : std::span<const Lock>();
-}
-
 // Only lines that overlap the freed keys can advance. The line with the oldest request goes first.
 void LockQueue::grant_waiters(std::span<const Lock> freed) {
     if (waiting_ == 0) return;
@@ -329,7 +319,8 @@ void LockQueue::grant_in(const Line& line) {
             is_closed |= waiter.lock.mode == LockMode::exclusive;
         } else {
             Waiter& chosen = choose_for_turn_of(waiter);
-            grant_anyway(chosen);
+            dismiss(chosen, {});
+            grant(chosen.age, chosen.lock, chosen.handler);
             if (&chosen != &waiter) return;
         }
     }

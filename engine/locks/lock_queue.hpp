@@ -125,9 +125,6 @@ class LockQueue {
     std::chrono::milliseconds patience() const { return patience_; }
     // Grants the lock, whatever conflicts with it.
     void grant(const Age& age, const Lock& lock, const NestedOwner* handler = nullptr);
-    // The same for a request in the queue.
-    void grant_anyway(Waiter& waiter);
-    std::span<const Lock> locks_of(const OwnerId& owner) const;
     // Releases the transaction's locks, and ends its waits.
     void release(const Tid& tid);
     // Passes a handler's turns to its heir, if it has one. Its own waits end with success.

@@ -46,7 +46,6 @@ Lineage lineage_of_child(TurnHolder& handler, NodeId callee) {
 void TurnGroup::clear() {
     CNB_CHECK(holders_.empty(), {"holders", holders_.size()});
     queues_.clear();
-    if (has_passes()) passes_ = {};
     progress_ = 0;
     failure_.reset();
 }
@@ -128,25 +127,6 @@ std::vector<LockQueue::Waiter*> TurnGroup::waiters() const {
     for (const auto& [table, queue] : queues_)
         std::ranges::copy(queue.waiters_of(tid_), std::back_inserter(all));
     return all;
-}
-
-void TurnGroup::pass(LockQueue::Waiter& waiter, const std::vector<TurnHolder*>& passed) {
-    if (!has_passes())
-        for (const auto& [table, queue] : queues_) {
-            for (const TurnHolder* const holder : holders_)
-                for (const Lock& turn : queue.locks_of({tid_, holder}))
-                    passes_.note_use(holder->id, table, turn);
-            for (const LockQueue::Waiter* const other : queue.waiters_of(tid_))
-                passes_.note_use(other->handler->id, table, other->lock);
-        }
-    for (const TurnHolder* const holder : passed) passes_.note_pass(holder->id);
-    waiter.table.grant_anyway(waiter);
-}
-
-bool TurnGroup::note_request(const TurnHolder& holder, const void* table, const Lock& lock) {
-    if (!passes_.is_in_order(holder, table, lock)) return false;
-    passes_.note_use(holder.id, table, lock);
-    return true;
 }
 
 bool TurnGroup::fail_waiters(const Error& error) {

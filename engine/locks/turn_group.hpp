@@ -16,7 +16,6 @@
 
 #include "locks/lock_list.hpp"
 #include "locks/lock_queue.hpp"
-#include "locks/passed_turns.hpp"
 
 namespace cinnabar {
 
@@ -48,9 +47,6 @@ struct TurnHolder : NestedOwner {
     std::vector<NodeId> keepers = {};  // The nodes that may have a proxy for it.
     std::chrono::steady_clock::time_point probed_at = {};
     uint64_t last_thread = 0;  // It has made the handler's last request for a turn.
-    // The table of that request, if it was a write that has ended. Otherwise it is null.
-    std::atomic<const void*> last_written = nullptr;
-    bool is_out_of_order = false;  // It has asked for a turn against PassedTurns.
 
     LockList locks = {};                   // The turns that are not in a queue.
     std::vector<const void*> tables = {};  // For each lock.
@@ -92,11 +88,6 @@ class TurnGroup {
 
     // These always need it.
     LockQueue& queue_for(const void* table);
-    bool has_passes() const { return passes_.has_passes(); }
-    // Grants the request, although these handlers hold its keys.
-    void pass(LockQueue::Waiter& waiter, const std::vector<TurnHolder*>& passed);
-    // Call it for each request once there are passes. Returns false if it must not be granted.
-    bool note_request(const TurnHolder& holder, const void* table, const Lock& lock);
     // Returns false if they have failed before. Later requests that would wait get failure().
     bool fail_waiters(const Error& error);
     const std::optional<Error>& failure() const { return failure_; }
@@ -114,7 +105,6 @@ class TurnGroup {
     std::vector<TurnHolder*> holders_;  // The oldest is first.
     std::list<TurnHolder> proxies_;
     std::map<const void*, LockQueue> queues_;  // By the participant's table.
-    PassedTurns passes_;
     uint64_t progress_ = 0;
     std::optional<Error> failure_;
 };

@@ -76,13 +76,13 @@ def bank(pool):
         yield Bank(closing, pool)
 
 
-def test_whole_updates_through_one_worker_commit_at_the_first_attempt(bank):
+def test_whole_updates_through_one_worker_commit_at_the_second_attempt(bank):
     def post(request):
         bank.in_worker(bank.store.add, request.tid, b"count")
         bank.in_worker(bank.store.put, request.tid, request.payload, 1)
 
     bank.commit(post)
-    assert bank.attempts == 1
+    assert bank.attempts == 2
     assert bank.store.data == {b"count": CALLS} | {b"%d" % number: 1 for number in range(CALLS)}
 
 
@@ -95,18 +95,16 @@ def test_a_read_and_a_later_write_lose_no_update(bank):
     assert (bank.store.data, bank.attempts) == ({b"count": CALLS}, 2)
 
 
-def test_a_handler_that_was_passed_loses_no_update_when_it_returns_to_the_key(bank):
-    def read_and_note(tid):
-        old = bank.store.get(tid, b"count")
-        bank.store.put(tid, b"last", old)
-        return old
+def test_a_key_that_a_worker_has_written_guards_other_state(bank):
+    def deposit(request):
+        bank.in_worker(bank.store.put, request.tid, b"account", 1)
+        old = balances.get(request.tid, 0)
+        bank.in_worker(bank.store.put, request.tid, request.payload, 1)
+        balances[request.tid] = old + 1
 
-    def add(request):
-        old = bank.in_worker(read_and_note, request.tid)
-        bank.in_worker(bank.store.put, request.tid, b"count", old + 1)
-
-    bank.commit(add)
-    assert (bank.store.data[b"count"], bank.attempts) == (CALLS, 2)
+    balances = {}
+    bank.commit(deposit)
+    assert list(balances.values())[-1] == CALLS
 
 
 def test_a_handler_that_pauses_between_two_jobs_of_a_pool_keeps_its_turn(bank):
