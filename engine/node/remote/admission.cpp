@@ -51,6 +51,8 @@ void Admission::on_closed(NodeId client, const BacklogPlace& place) {
     if (place.backlog == nullptr) return;
     if (place.is_miss)
         place.backlog->miss(place.ticket, place.given_up.value_or(now), now);
+    else if (place.given_up || now - place.ticket.arrived >= place.ticket.time_left)
+        place.backlog->withdraw(place.ticket);  // It does not show that the queue moves.
     else
         place.backlog->finish(place.ticket, now);
 }
