@@ -26,10 +26,10 @@ WORKLOADS = {"one call": ("work", 1), "three calls": ("work", 3), "hot key": ("w
 
 
 class Keys(cnb.LoggedState):
-    def apply(self, record: bytes) -> None:
+    def apply(self, record: tuple[bytes, ...]) -> None:
         pass
 
-    def save(self) -> list[bytes]:
+    def save(self) -> list[list[bytes]]:
         return []
 
 

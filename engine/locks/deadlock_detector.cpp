@@ -188,6 +188,7 @@ void DeadlockDetector::repeat() {
         else if (neighbours_of(tid).is_distributed())
             distributed[&waiting.waiter->table].push_back(waiting.waiter);
     }
+    // NOLINTNEXTLINE(bugprone-nondeterministic-pointer-iteration-order): any order adds the same.
     for (const auto& [table, waiters] : distributed)
         for (const TransactionAge& holder : table->holders_for_any(waiters))
             due_.emplace(holder.tid, holder);

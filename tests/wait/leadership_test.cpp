@@ -37,7 +37,9 @@ class Model {
         else if (kind == 4)
             tick();
         else
-            step_thread(*(caller = &*std::next(threads_.begin(), random_() % threads_.size())));
+            step_thread(
+                *(caller = &*std::next(threads_.begin(),
+                                       static_cast<ptrdiff_t>(random_() % threads_.size()))));
         decide(caller);
         check(caller);
     }

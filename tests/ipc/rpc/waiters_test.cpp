@@ -70,7 +70,8 @@ TEST_P(Waiters, GiveUpAThreadIfTheyHaveTakenAll) {
     for (size_t waiter = 0; waiter < kWaiters; ++waiter)
         must(start_call(waiter, "lock", "shared").wait());
     const Transaction writer = server_->rpc->node().begin(kLong);
-    must(server_->store.lock_async(writer.tid(), "shared", LockMode::exclusive, [](auto) {}));
+    must(
+        server_->store.lock_async(writer.tid(), "shared", LockMode::exclusive, [](const auto&) {}));
     while (calls_.size() < kWaiters) calls_.push_back(start_call(calls_.size(), "put", ""));
     const auto has_ended = [](RpcCall& call) { return call.wait_for({}); };
     ASSERT_TRUE(
