@@ -17,9 +17,8 @@ constexpr uint64_t kSeedsMax = 10'000;
 // Few seeds show these mutants, so their search begins at one that is known to.
 uint64_t first_seed_of(commit::Mutant mutant) {
     using enum commit::Mutant;
-    const std::map<commit::Mutant, uint64_t> known = {{abort_not_passed_on, 4628},
-                                                      {abort_not_kept, 784},
-                                                      {short_acks_not_awaited, 840}};
+    const std::map<commit::Mutant, uint64_t> known = {
+        {abort_not_passed_on, 4628}, {abort_not_kept, 784}, {short_acks_not_awaited, 840}};
     return known.contains(mutant) ? known.at(mutant) : 1;
 }
 
