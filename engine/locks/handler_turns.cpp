@@ -14,8 +14,6 @@ namespace {
 
 // A call from a thread of the program waits this long for a handler that may be its caller.
 constexpr std::chrono::milliseconds kPatienceOfUnknownCall{1000};
-// A worker waits this long for a handler that may need it, but may also have a pool of others.
-constexpr std::chrono::milliseconds kPatienceOfWorker{2000};
 constexpr size_t kStalledNamesMax = 64;
 // A node cannot have more unanswered calls than this, and each deadlock takes two.
 constexpr size_t kRememberedDeadlocksMax = 65536;
@@ -43,16 +41,14 @@ constexpr const char* kStalled =
 constexpr const char* kEndedWhileWaiting =
     "its deadline passed or it was aborted while one of its calls waited for another";
 
-// Unlike std::thread::id, it is not used again.
-uint64_t number_of_thread() {
-    static std::atomic<uint64_t> threads = 0;
-    static constinit thread_local uint64_t own = 0;
-    return own != 0 ? own : own = ++threads;
-}
-
 }  // namespace
 
 constinit thread_local HandlerTurns::Handler* HandlerTurns::Handler::of_this_thread = nullptr;
+
+HandlerKey key_of_current_handler() {
+    const HandlerTurns::Handler* const handler = HandlerTurns::Handler::of_this_thread;
+    return handler != nullptr ? key_of_handler(handler->tid_, handler->holder_.id) : 0;
+}
 
 // Holds a shard's mutex, and on demand that of the queues too.
 class HandlerTurns::Guard {
@@ -286,27 +282,6 @@ void HandlerTurns::Handler::release_turns(Guard& guard) {
 
 // --- Waiting ------------------------------------------------------------------------------------
 
-// Lists the calling thread, unless the node has started it. No handler depends on such a one.
-class HandlerTurns::BlockedThread {
-  public:
-    explicit BlockedThread(HandlerTurns& turns) : turns_(turns) {
-        if (turns_.host_.waits().executor().is_own_thread()) return;
-        const OnMemoryShortage waits(OnMemoryShortage::wait);
-        const LockQueue::Guard guard = LockQueue::lock();
-        is_listed_ = turns_.blocked_threads_.insert(number_of_thread()).second;
-    }
-    BlockedThread(const BlockedThread&) = delete;
-    ~BlockedThread() {
-        if (!is_listed_) return;
-        const LockQueue::Guard guard = LockQueue::lock();
-        turns_.blocked_threads_.erase(number_of_thread());
-    }
-
-  private:
-    HandlerTurns& turns_;
-    bool is_listed_ = false;
-};
-
 // The handler and its group exist as long as the request has no verdict.
 class HandlerTurns::Request final : public LockRequest {
   public:
@@ -325,7 +300,7 @@ class HandlerTurns::Request final : public LockRequest {
         const char* why = kEndedWhileWaiting;
         if (turns_.host_.is_undecided(tid)) {
             why = find_deadlock(turns_.host_.time_left(tid));
-            if (why == nullptr) return;
+            if (why == nullptr) return turns_.workers_.inspect(guard, checked_at_);
             turns_.note_deadlock(handler_.holder_.began_us, Serial::all);
         }
         guard.unlock();
@@ -346,16 +321,22 @@ class HandlerTurns::Request final : public LockRequest {
             handler_.holder_.lineage.contains(Lineage::kUnknownHandler) &&
             std::ranges::any_of(blockers, [](auto* one) { return !one->neighbours.empty(); }))
             return kCycleThroughThread;
-        const auto is_held_up = [this](const TurnHolder* one) {
-            return turns_.blocked_threads_.contains(one->last_thread);
-        };
-        const bool is_through_worker = stalled >= kPatienceOfWorker && waiter().blocks_thread &&
-                                       std::ranges::any_of(blockers, is_held_up);
+        const bool is_through_worker = is_deadlocked_worker(blockers, stalled);
         if (!is_through_worker && stalled < std::max(time_left, DeadlockDetector::kRepeatInterval))
             return nullptr;
         turns_.note_stall(handler_.holder_.name);
         for (const TurnHolder* blocker : blockers) turns_.note_stall(blocker->name);
         return is_through_worker ? kSharedWorker : kStalled;
+    }
+
+    bool is_deadlocked_worker(const std::vector<TurnHolder*>& blockers,
+                              std::chrono::milliseconds stalled) {
+        if (!waiter().blocks_thread) return false;
+        std::vector<HandlerKey> holders;
+        holders.reserve(blockers.size());
+        for (const TurnHolder* blocker : blockers)
+            holders.push_back(key_of_handler(handler_.tid_, blocker->id));
+        return turns_.workers_.update(thread_, std::move(holders), stalled);
     }
 
     // Returns how long no handler has returned. A pause of the process does not count.
@@ -381,6 +362,7 @@ class HandlerTurns::Request final : public LockRequest {
 
     HandlerTurns& turns_;
     Handler& handler_;
+    const pthread_t thread_ = ::pthread_self();
     uint64_t progress_;
     Clock::time_point checked_at_ = turns_.host_.waits().now();
     Clock::duration stalled_{0};
@@ -393,7 +375,6 @@ bool HandlerTurns::Handler::try_acquire(LockQueue::Waiter& waiter) const {
 
 bool HandlerTurns::Handler::try_take_turn(const void* table, const LockView& lock) {
     Guard guard(shard_);
-    holder_.last_thread = number_of_thread();
     if (!holder_.takes_turns || group_->try_list(holder_, table, lock)) return true;
     const Lock wanted = lock.to_lock();
     guard.lock_queues();
@@ -422,7 +403,10 @@ std::shared_ptr<HandlerTurns::Request> HandlerTurns::Handler::enqueue(
 
 Result<void> HandlerTurns::Handler::take_turn(const void* table, const LockView& lock) {
     if (try_take_turn(table, lock)) return {};
-    const BlockedThread blocked(turns_);
+    // The node starts more threads of its own as needed, so no handler depends on one of those.
+    std::optional<BlockedWorkers::Entry> worker;
+    if (!turns_.host_.waits().executor().is_own_thread())
+        worker.emplace(turns_.workers_, key_of_handler(tid_, holder_.id));
     const auto request = enqueue(table, lock.to_lock(), nullptr);
     return request ? request->sleep() : Result<void>();
 }

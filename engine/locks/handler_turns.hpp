@@ -10,11 +10,8 @@
 // Handlers that compete are owners in the waits-for graph of the locks (lock_queue.hpp), which
 // finds a cycle at one node at once. One through other nodes is found by the probe of
 // release 0.4.0. One through a mutex or a thread of the program is suspected when no handler has
-// returned for some time. Each dooms the transaction, and the node remembers that for its retry.
-//
-// Handlers may share a worker thread, which then waits for a turn that it has taken itself for
-// another handler. That counts as a deadlock after two seconds. The worker must not go on instead,
-// because the keys may guard other state of the program.
+// returned for some time, or found by blocked_workers.hpp. Each dooms the transaction, and the node
+// remembers that for its retry.
 //
 // Any thread may call any method. LockQueue::lock() is taken before a shard's mutex. Both may be
 // held during Host::send, to keep the messages in order. The node's mutex is not taken under a
@@ -29,12 +26,12 @@
 #include <string>
 #include <string_view>
 #include <unordered_map>
-#include <unordered_set>
 #include <vector>
 
 #include "base/shards.hpp"
 #include "base/spinning_mutex.hpp"
 #include "base/tid_map.hpp"
+#include "locks/blocked_workers.hpp"
 #include "locks/turn_group.hpp"
 #include "wait/waits.hpp"
 
@@ -73,7 +70,6 @@ class HandlerTurns {
     void on_probe(NodeId from, const Tid& tid, DeadlockProbe probe);
 
   private:
-    class BlockedThread;
     class Guard;
     class Request;
     struct Shard {
@@ -96,8 +92,7 @@ class HandlerTurns {
 
     const Host& host_;
     Sharded<Shard> shards_;
-    // The program's threads that wait for a turn. LockQueue::lock() guards it.
-    std::unordered_set<uint64_t> blocked_threads_;
+    BlockedWorkers workers_;
     std::atomic<bool> has_history_ = false;
     std::mutex history_mutex_;
     // The transactions with a deadlock, by the time of their first attempt.
@@ -163,6 +158,7 @@ class HandlerTurns::Handler {
 
   private:
     friend class HandlerTurns;
+    friend HandlerKey key_of_current_handler();
 
     void release_turns(Guard& guard);
     bool try_acquire(LockQueue::Waiter& waiter) const;

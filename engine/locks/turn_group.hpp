@@ -46,7 +46,6 @@ struct TurnHolder : NestedOwner {
     std::vector<NodeId> neighbours = {};
     std::vector<NodeId> keepers = {};  // The nodes that may have a proxy for it.
     std::chrono::steady_clock::time_point probed_at = {};
-    uint64_t last_thread = 0;  // It has made the handler's last request for a turn.
 
     LockList locks = {};                   // The turns that are not in a queue.
     std::vector<const void*> tables = {};  // For each lock.

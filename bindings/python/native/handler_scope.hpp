@@ -33,6 +33,11 @@ class HandlerScope {
 
         // Work may outlive its handler, whose handle is then closed.
         int32_t run(const std::function<int32_t()>& call) const {
+            const std::optional<int32_t> result = try_run(call);
+            return result ? *result : call();
+        }
+        // This makes no call in that case.
+        std::optional<int32_t> try_run(const std::function<int32_t()>& call) const {
             struct Run {
                 const std::function<int32_t()>& call;
                 std::optional<int32_t> result = {};
@@ -43,7 +48,7 @@ class HandlerScope {
             };
             is_async ? hooks.responder_within(static_cast<cnb_responder*>(handle), body, &state)
                      : hooks.request_within(static_cast<cnb_request*>(handle), body, &state);
-            return state.result ? *state.result : call();
+            return state.result;
         }
     };
 

@@ -7,6 +7,7 @@
 
 #include "cinnabar_rpc.h"
 #include "completions.hpp"
+#include "locks/blocked_workers.hpp"
 
 namespace cinnabar::python {
 
@@ -151,8 +152,40 @@ void pass_to_loop(void* context, cnb_responder* responder, cnb_tid tid, cnb_byte
     cnb_close(responder);
 }
 
-void prepare_handlers(py::handle tid_type, py::handle running_variable) {
+PyObject* find_deadlocked_workers = nullptr;
+
+void inspect_workers(std::vector<BlockedWorker>& workers) {
+    called_back_whole([&] {
+        py::list described;
+        for (const BlockedWorker& worker : workers)
+            described.append(py::make_tuple(worker.thread, worker.handler, worker.holders,
+                                            std::chrono::duration<double>(worker.stalled).count()));
+        const py::set deadlocked = call_python(find_deadlocked_workers, described);
+        for (BlockedWorker& worker : workers)
+            worker.is_deadlocked = deadlocked.contains(worker.thread);
+        return CNB_OK;
+    });
+}
+
+// Returns 0 after the handler has returned.
+HandlerKey handler_key(const py::int_& handle, bool is_async) {
+    const HandlerScope::Handler handler{PyLong_AsVoidPtr(handle.ptr()), is_async};
+    HandlerKey key = 0;
+    without_gil([&] {
+        handler.try_run([&] {
+            key = key_of_current_handler();
+            return CNB_OK;
+        });
+        return CNB_OK;
+    });
+    return key;
+}
+
+void prepare_handlers(py::handle tid_type, py::handle running_variable,
+                      py::handle find_deadlocked) {
     if (HandlerScope::hooks.tid_type != nullptr) return;
+    find_deadlocked_workers = find_deadlocked.inc_ref().ptr();
+    set_worker_inspector(inspect_workers);
     HandlerScope::hooks = {tid_type.inc_ref().ptr(), PyUnicode_InternFromString("_handler"),
                            running_variable.inc_ref().ptr(), PLUGIN(cnb_request_within),
                            PLUGIN(cnb_responder_within)};
@@ -169,6 +202,7 @@ py::capsule handle_in_loop(Completions& loop, uint64_t token, const Handle& node
 
 void add_responders(py::module_& module) {
     module.def("rpc_prepare_handlers", prepare_handlers);
+    module.def("rpc_handler_key", handler_key);
     module.def("rpc_handle_async", handle_in_loop);
     module.def("responder_number", [](const Handle& responder) {
         return reinterpret_cast<uintptr_t>(static_cast<cnb_responder*>(responder));

@@ -1,9 +1,10 @@
 """Handlers that give their request to a worker thread."""
 import asyncio
 import contextlib
+import queue
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 
 import pytest
 
@@ -55,19 +56,112 @@ class Bank:
             self._free.set()
         return future.result()
 
-    def commit(self, handler):
+    def serve(self, handler):
+        self._worker.submit(self._free.wait)
+        self.server.handle("work", handler)
+        self.server.serve(SERVER)
+
+    def call_all(self):
         def body(tid):
             self.attempts += 1
             for call in [self.client.start_call(tid, SERVER, "work", b"%d" % number)
                          for number in range(CALLS)]:
                 call.wait()
 
-        self._worker.submit(self._free.wait)
-        self.server.handle("work", handler)
-        self.server.serve(SERVER)
         self.client.wait_for(SERVER, 60)
         self.client.run_transaction(body)
         self.server.drain(60)
+
+    def commit(self, handler):
+        self.serve(handler)
+        try:
+            self.call_all()
+        finally:
+            self._free.set()
+
+    def commit_in_loop(self, handler):
+        async def main():
+            self._free.set()
+            self.serve(handler)
+            await asyncio.to_thread(self.call_all)
+
+        asyncio.run(main())
+
+
+class QueueWorker:
+    """A worker as programs write it, with the `submit` of an executor."""
+
+    def __init__(self):
+        self.jobs = queue.Queue()
+        threading.Thread(target=self.work, daemon=True).start()
+
+    def work(self):
+        while job := self.jobs.get():
+            run_job(*job)
+
+    def submit(self, *job):
+        self.jobs.put((future := Future(), *job))
+        return future
+
+    def shutdown(self):
+        self.jobs.put(None)
+
+
+class LoopWorker:
+    def __init__(self):
+        self.loop = asyncio.new_event_loop()
+        threading.Thread(target=self.work, daemon=True).start()
+
+    def work(self):
+        with contextlib.closing(self.loop):
+            self.loop.run_forever()
+
+    def submit(self, *job):
+        future = Future()
+        self.loop.call_soon_threadsafe(lambda: run_job(future, *job))
+        return future
+
+    def shutdown(self):
+        self.loop.call_soon_threadsafe(self.loop.stop)
+
+
+class ListWorker(QueueWorker):
+    """The node cannot find this one's queue."""
+
+    def __init__(self):
+        self.list, self.count = [], threading.Semaphore(0)
+        super().__init__()
+
+    def work(self):
+        while self.count.acquire() and self.list:
+            run_job(*self.list.pop(0))
+
+    def submit(self, *job):
+        self.list.append((future := Future(), *job))
+        self.count.release()
+        return future
+
+    def shutdown(self):
+        self.count.release()
+
+
+def run_job(future, function, *arguments):
+    try:
+        future.set_result(function(*arguments))
+    except cnb.Error as error:
+        future.set_exception(error)
+
+
+WORKERS = {"executor": lambda: ThreadPoolExecutor(1), "two threads": lambda: ThreadPoolExecutor(2),
+           "queue": QueueWorker, "loop": LoopWorker, "list": ListWorker}
+# It is longer than the patience for jobs of unknown origin.
+LONG_PAUSE = 2.6
+
+
+@pytest.fixture
+def worker(request):
+    yield (started := WORKERS[request.param]())
+    started.shutdown()
 
 
 @pytest.fixture
@@ -107,22 +201,89 @@ def test_a_key_that_a_worker_has_written_guards_other_state(bank):
     assert list(balances.values())[-1] == CALLS
 
 
-def test_a_handler_that_pauses_between_two_jobs_of_a_pool_keeps_its_turn(bank):
-    def slow(request):
-        threads.submit(bank.store.add, request.tid, b"count").result()
-        has_turn.set()
-        time.sleep(0.3)
-        threads.submit(bank.store.add, request.tid, b"count").result()
+def two_jobs(bank, worker, second_job):
+    """The first handler has its turn before the others ask, and returns to the worker later."""
+    def handler(request):
+        is_first = bank.attempts == 1 and request.payload == b"0"
+        if bank.attempts == 1 and not is_first:
+            has_turn.wait(60)
+        future = worker.submit(bank.store.add, request.tid, b"count")
+        if is_first:
+            future.result()
+            has_turn.set()
+            for _ in range(CALLS - 1):
+                submitted.acquire()
+            second_job(request)
+        submitted.release()
+        future.result()
 
-    def quick(request):
-        has_turn.wait(60)
-        threads.submit(bank.store.add, request.tid, b"count").result()
+    has_turn, submitted = threading.Event(), threading.Semaphore(0)
+    bank.commit(handler)
+    assert bank.store.data[b"count"] == CALLS
 
-    has_turn = threading.Event()
-    with ThreadPoolExecutor(8) as threads:
-        bank._free.set()
-        bank.commit(lambda request: (slow if request.payload == b"0" else quick)(request))
-    assert (bank.store.data, bank.attempts) == ({b"count": CALLS + 1}, 1)
+
+@pytest.mark.parametrize("worker", ["executor", "two threads", "queue", "loop"], indirect=True)
+def test_a_queued_job_of_the_holder_is_a_deadlock_without_patience(bank, worker, monkeypatch):
+    monkeypatch.setattr(cnb._workers, "_PATIENCE_SECONDS", 1000)
+    two_jobs(bank, worker,
+             lambda request: worker.submit(bank.store.put, request.tid, b"other", 1).result())
+    assert bank.attempts == 2
+
+
+@pytest.mark.parametrize("worker", ["executor", "list"], indirect=True)
+def test_a_job_of_unknown_origin_may_be_the_holders(bank, worker):
+    two_jobs(bank, worker, lambda request: worker.submit(len, ()).result())
+    assert bank.attempts == 2
+
+
+@pytest.mark.parametrize("worker", ["executor", "queue"], indirect=True)
+def test_a_slow_holder_that_does_not_need_the_worker_keeps_its_turn(bank, worker):
+    two_jobs(bank, worker, lambda request: time.sleep(LONG_PAUSE))
+    assert bank.attempts == 1
+
+
+@pytest.mark.parametrize("threads", [CALLS - 2, CALLS + 3])
+def test_a_holder_with_a_long_job_in_the_pool_keeps_its_turn(bank, threads):
+    def handler(request):
+        if request.payload != b"0":
+            is_running.wait(60)
+        pool.submit(bank.store.add, request.tid, b"count").result()
+        if request.payload == b"0":
+            pool.submit(lambda: (is_running.set(), time.sleep(LONG_PAUSE))).result()
+
+    is_running = threading.Event()
+    with ThreadPoolExecutor(threads) as pool:
+        bank.commit(handler)
+    assert (bank.store.data, bank.attempts) == ({b"count": CALLS}, 1)
+
+
+def test_an_async_holder_that_sleeps_keeps_its_turn(bank):
+    async def handler(request):
+        if request.payload != b"0":
+            await has_turn.wait()
+        await asyncio.to_thread(bank.store.add, request.tid, b"count")
+        if request.payload == b"0":
+            has_turn.set()
+            await asyncio.sleep(LONG_PAUSE)
+
+    has_turn = asyncio.Event()
+    bank.commit_in_loop(handler)
+    assert (bank.store.data, bank.attempts) == ({b"count": CALLS}, 1)
+
+
+@pytest.mark.parametrize("worker", ["executor"], indirect=True)
+def test_async_handlers_that_share_a_worker_commit(bank, worker, monkeypatch):
+    async def handler(request):
+        loop = asyncio.get_running_loop()
+        if bank.attempts == 1:
+            await all_have_begun.wait()
+        old = await loop.run_in_executor(worker, bank.store.get, request.tid, b"count")
+        await loop.run_in_executor(worker, lambda: bank.store.put(request, b"count", old + 1))
+
+    monkeypatch.setattr(cnb._workers, "_PATIENCE_SECONDS", 1000)
+    all_have_begun = asyncio.Barrier(CALLS)
+    bank.commit_in_loop(handler)
+    assert (bank.store.data, bank.attempts) == ({b"count": CALLS}, 2)
 
 
 def test_a_worker_waits_for_room_for_its_calls(pool):

@@ -1,0 +1,68 @@
+// The program's threads that wait for a handler's turn (handler_turns.hpp).
+//
+// Handlers may share such a thread as their worker. If the handler that holds the turn has queued
+// a further job for it, neither can go on. The waits-for graph cannot see the program's queues, so
+// it asks an inspector. Only the Python binding has one: a worker in C or C++ takes turns only
+// where the program calls `within`. The worker must not go on without its turn, because the keys
+// may guard other state of the program.
+//
+// LockQueue::lock() guards a BlockedWorkers.
+#pragma once
+
+#include <pthread.h>
+
+#include <chrono>
+#include <cstdint>
+#include <unordered_map>
+#include <vector>
+
+#include "locks/lock_queue.hpp"
+
+namespace cinnabar {
+
+// Identifies a handler within the process, by a hash of its transaction and its call.
+using HandlerKey = uint64_t;
+HandlerKey key_of_handler(const Tid& tid, uint64_t call);
+// Returns 0 if the calling thread works for no handler.
+HandlerKey key_of_current_handler();
+
+struct BlockedWorker {
+    pthread_t thread = {};
+    HandlerKey handler = 0;
+    std::vector<HandlerKey> holders = {};  // It waits for these.
+    std::chrono::milliseconds stalled{0};  // No handler of its transaction has returned since.
+    bool is_deadlocked = false;
+};
+
+// Sets `is_deadlocked` where it applies. It is called in any thread, without a mutex.
+using WorkerInspector = void (*)(std::vector<BlockedWorker>& workers);
+void set_worker_inspector(WorkerInspector inspector);
+
+class BlockedWorkers {
+  public:
+    using Clock = std::chrono::steady_clock;
+
+    // Lists the calling thread while it exists. Do not hold LockQueue::lock() for its lifetime.
+    class Entry {
+      public:
+        Entry(BlockedWorkers& workers, HandlerKey handler);
+        Entry(const Entry&) = delete;
+        ~Entry();
+
+      private:
+        BlockedWorkers& workers_;
+    };
+
+    // Records what a thread waits for. Returns whether an inspection has found that same wait to be
+    // a deadlock. A thread that is not listed is in none.
+    bool update(pthread_t thread, std::vector<HandlerKey> holders,
+                std::chrono::milliseconds stalled);
+    // Asks the inspector, unless it has just been asked. It releases the guard meanwhile.
+    void inspect(LockQueue::Guard& guard, Clock::time_point now);
+
+  private:
+    std::unordered_map<pthread_t, BlockedWorker> by_thread_;
+    Clock::time_point inspected_at_ = {};
+};
+
+}  // namespace cinnabar
