@@ -77,6 +77,10 @@ if(CINNABAR_BUILD_BENCH)
         target_link_options(cinnabar_transfer_bench PRIVATE
                             LINKER:--wrap=pthread_mutex_lock,--wrap=pthread_rwlock_rdlock)
         set_source_files_properties(transfer/counts.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+        add_executable(cinnabar_overload_server nodes/overload_server.cpp)
+        target_include_directories(cinnabar_overload_server SYSTEM PRIVATE ${CINNABAR_ASIO_DIR})
+        target_link_libraries(cinnabar_overload_server PRIVATE cinnabar_flags cinnabar_unoptimised
+                              cinnabar::rpc cinnabar::cinnabar)
     endif()
     add_executable(cinnabar_timed_calls release/timed_calls.cpp)
     target_link_libraries(cinnabar_timed_calls PRIVATE cinnabar_flags cinnabar::log)

@@ -1,7 +1,8 @@
 #!/usr/bin/python3
-"""Offers a Python server twice and five times its capacity, in transactions with a deadline.
+"""Offers a server twice and five times its capacity, in transactions with a deadline.
 
-    bench/nodes/overload.py
+    bench/nodes/overload.py                                        for a Python server
+    bench/nodes/overload.py BUILD/bench/cinnabar_overload_server   for a C++ server
 
 For each workload and kind of handler, it prints the commits as a share of that capacity.
 """
@@ -89,9 +90,10 @@ async def measure(node: cnb.RpcNode, handler: str, calls: int, factor: int) -> f
 
 
 def measure_new_server(handler: str, calls: int, factor: int) -> float:
-    command = [sys.executable, os.path.abspath(__file__), "serve"]
+    command = ([os.path.abspath(sys.argv[1])] if sys.argv[1:] else
+               [sys.executable, os.path.abspath(__file__), "serve"])
     with (tempfile.TemporaryDirectory() as folder,
-          subprocess.Popen([*command, folder], stdin=subprocess.PIPE),
+          subprocess.Popen(command, stdin=subprocess.PIPE, cwd=folder),
           contextlib.chdir(folder), open_node(2, [], [ADDRESS]) as node):
         return asyncio.run(measure(node, handler, calls, factor))
 
@@ -106,7 +108,6 @@ def main() -> None:
 
 if __name__ == "__main__":
     if sys.argv[1:2] == ["serve"]:
-        os.chdir(sys.argv[2])
         asyncio.run(serve())
     else:
         main()
