@@ -1,5 +1,6 @@
 #include "locks/blocked_workers.hpp"
 
+#include <algorithm>
 #include <atomic>
 #include <utility>
 
@@ -25,7 +26,7 @@ void set_worker_inspector(WorkerInspector inspector) {
 BlockedWorkers::Entry::Entry(BlockedWorkers& workers, HandlerKey handler) : workers_(workers) {
     const OnMemoryShortage waits(OnMemoryShortage::wait);
     const LockQueue::Guard guard = LockQueue::lock();
-    workers_.by_thread_[::pthread_self()] = {.thread = ::pthread_self(), .handler = handler};
+    workers_.by_thread_[::pthread_self()] = {{.thread = ::pthread_self(), .handler = handler}};
 }
 
 BlockedWorkers::Entry::~Entry() {
@@ -33,34 +34,37 @@ BlockedWorkers::Entry::~Entry() {
     workers_.by_thread_.erase(::pthread_self());
 }
 
-bool BlockedWorkers::update(pthread_t thread, std::vector<HandlerKey> holders,
-                            std::chrono::milliseconds stalled) {
-    const auto listed = by_thread_.find(thread);
-    if (listed == by_thread_.end()) return false;
-    BlockedWorker& worker = listed->second;
-    if (worker.holders != holders) worker.is_deadlocked = false;
-    worker.holders = std::move(holders);
-    worker.stalled = stalled;
-    return worker.is_deadlocked;
+bool BlockedWorkers::update(pthread_t thread, std::vector<HandlerKey> holders) {
+    const auto found = by_thread_.find(thread);
+    if (found == by_thread_.end()) return false;
+    Listed& listed = found->second;
+    if (listed.worker.holders != holders) listed.findings = 0;
+    listed.worker.holders = std::move(holders);
+    return listed.findings >= 2;
 }
 
-void BlockedWorkers::inspect(LockQueue::Guard& guard, Clock::time_point now) {
+void BlockedWorkers::inspect(LockQueue::Guard& guard, const DeadlockDetector& deadlocks) {
     const WorkerInspector inspector = worker_inspector;
-    if (inspector == nullptr || by_thread_.empty() ||
-        now < inspected_at_ + DeadlockDetector::kRepeatInterval / 2)
-        return;
-    inspected_at_ = now;
+    if (inspector == nullptr || by_thread_.empty()) return;
+    const Clock::time_point begin = Clock::now();
+    if (begin < next_inspection_) return;
     std::vector<BlockedWorker> workers;
-    workers.reserve(by_thread_.size());
-    for (const auto& [thread, worker] : by_thread_) workers.push_back(worker);
+    for (const auto& [thread, listed] : by_thread_) workers.push_back(listed.worker);
+    for (const pthread_t thread : deadlocks.threads_behind_turns()) workers.push_back({thread});
+    next_inspection_ = Clock::time_point::max();
     guard.unlock();
     inspector(workers);
     guard.lock();
+    const Clock::time_point end = Clock::now();
+    next_inspection_ =
+        end + std::max<Clock::duration>(9 * (end - begin), DeadlockDetector::kRepeatInterval / 2);
     for (const BlockedWorker& inspected : workers) {
-        const auto listed = by_thread_.find(inspected.thread);
-        if (listed != by_thread_.end() && listed->second.handler == inspected.handler &&
-            listed->second.holders == inspected.holders)
-            listed->second.is_deadlocked = inspected.is_deadlocked;
+        const auto found = by_thread_.find(inspected.thread);
+        if (found == by_thread_.end()) continue;
+        Listed& listed = found->second;
+        const bool is_same_wait = listed.worker.handler == inspected.handler &&
+                                  listed.worker.holders == inspected.holders;
+        listed.findings = is_same_wait && inspected.is_deadlocked ? listed.findings + 1 : 0;
     }
 }
 

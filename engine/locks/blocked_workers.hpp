@@ -20,17 +20,19 @@
 
 namespace cinnabar {
 
+class DeadlockDetector;
+
 // Identifies a handler within the process, by a hash of its transaction and its call.
 using HandlerKey = uint64_t;
 HandlerKey key_of_handler(const Tid& tid, uint64_t call);
 // Returns 0 if the calling thread works for no handler.
 HandlerKey key_of_current_handler();
 
+// Its handler is 0 if it waits for a lock, which the transaction of another blocked worker holds.
 struct BlockedWorker {
     pthread_t thread = {};
     HandlerKey handler = 0;
-    std::vector<HandlerKey> holders = {};  // It waits for these.
-    std::chrono::milliseconds stalled{0};  // No handler of its transaction has returned since.
+    std::vector<HandlerKey> holders = {};  // It waits for the turns of these.
     bool is_deadlocked = false;
 };
 
@@ -53,16 +55,21 @@ class BlockedWorkers {
         BlockedWorkers& workers_;
     };
 
-    // Records what a thread waits for. Returns whether an inspection has found that same wait to be
-    // a deadlock. A thread that is not listed is in none.
-    bool update(pthread_t thread, std::vector<HandlerKey> holders,
-                std::chrono::milliseconds stalled);
-    // Asks the inspector, unless it has just been asked. It releases the guard meanwhile.
-    void inspect(LockQueue::Guard& guard, Clock::time_point now);
+    // Records what a thread waits for. Returns whether two inspections in a row have found that
+    // wait to be a deadlock. One alone may have come just before a pool has started another thread.
+    bool update(pthread_t thread, std::vector<HandlerKey> holders);
+    // Asks the inspector, if that takes at most a tenth of the time. It releases the guard
+    // meanwhile.
+    void inspect(LockQueue::Guard& guard, const DeadlockDetector& deadlocks);
 
   private:
-    std::unordered_map<pthread_t, BlockedWorker> by_thread_;
-    Clock::time_point inspected_at_ = {};
+    struct Listed {
+        BlockedWorker worker;
+        int findings = 0;
+    };
+
+    std::unordered_map<pthread_t, Listed> by_thread_;
+    Clock::time_point next_inspection_ = {};
 };
 
 }  // namespace cinnabar

@@ -57,6 +57,22 @@ bool DeadlockDetector::free_thread_for(const Tid& holder) {
     return true;
 }
 
+std::vector<pthread_t> DeadlockDetector::threads_behind_turns() const {
+    const auto waits_for_turn = [this](const TransactionAge& holder) {
+        const auto [first, last] = waiting_.equal_range(holder.tid);
+        return std::any_of(first, last,
+                           [](const auto& one) { return one.second.waiter->handler != nullptr; });
+    };
+    std::vector<pthread_t> threads;
+    for (const auto& [tid, waiting] : waiting_) {
+        const LockQueue::Waiter& waiter = *waiting.waiter;
+        if (waiter.handler == nullptr && waiter.blocks_thread && !waiting.is_in_nodes_thread &&
+            std::ranges::any_of(waiter.table.holders_for(waiter), waits_for_turn))
+            threads.push_back(waiting.thread);
+    }
+    return threads;
+}
+
 void DeadlockDetector::report(NodeCounters& counters) const {
     const std::unique_lock guard = LockQueue::lock();
     counters.lock_requests_waiting = waiting_.size();

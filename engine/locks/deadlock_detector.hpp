@@ -13,6 +13,8 @@
 // LockQueue::lock() guards all state, and is held during every call of the Host.
 #pragma once
 
+#include <pthread.h>
+
 #include <chrono>
 #include <map>
 #include <optional>
@@ -60,6 +62,9 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
     // Aborts the youngest other transaction that waits for a lock in a thread of the node. Returns
     // false if there is none.
     bool free_thread_for(const Tid& holder);
+    // The program's threads that wait for a lock of a transaction which waits for a turn itself.
+    // Hold LockQueue::lock().
+    std::vector<pthread_t> threads_behind_turns() const;
     void report(NodeCounters& counters) const;
     std::map<Tid, std::vector<TransactionStatus::LockWait>> waits() const;
     // Counts a transaction whose handlers could not be ordered. The caller holds the mutex.
@@ -73,6 +78,7 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
         Time since;
         bool blocks_loop;
         bool is_in_nodes_thread, is_in_server_thread;
+        pthread_t thread = ::pthread_self();
     };
 
     // As LockQueue::Observer.

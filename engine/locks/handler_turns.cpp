@@ -300,7 +300,7 @@ class HandlerTurns::Request final : public LockRequest {
         const char* why = kEndedWhileWaiting;
         if (turns_.host_.is_undecided(tid)) {
             why = find_deadlock(turns_.host_.time_left(tid));
-            if (why == nullptr) return turns_.workers_.inspect(guard, checked_at_);
+            if (why == nullptr) return turns_.workers_.inspect(guard, turns_.host_.deadlocks());
             turns_.note_deadlock(handler_.holder_.began_us, Serial::all);
         }
         guard.unlock();
@@ -321,7 +321,7 @@ class HandlerTurns::Request final : public LockRequest {
             handler_.holder_.lineage.contains(Lineage::kUnknownHandler) &&
             std::ranges::any_of(blockers, [](auto* one) { return !one->neighbours.empty(); }))
             return kCycleThroughThread;
-        const bool is_through_worker = is_deadlocked_worker(blockers, stalled);
+        const bool is_through_worker = is_deadlocked_worker(blockers);
         if (!is_through_worker && stalled < std::max(time_left, DeadlockDetector::kRepeatInterval))
             return nullptr;
         turns_.note_stall(handler_.holder_.name);
@@ -329,14 +329,13 @@ class HandlerTurns::Request final : public LockRequest {
         return is_through_worker ? kSharedWorker : kStalled;
     }
 
-    bool is_deadlocked_worker(const std::vector<TurnHolder*>& blockers,
-                              std::chrono::milliseconds stalled) {
+    bool is_deadlocked_worker(const std::vector<TurnHolder*>& blockers) {
         if (!waiter().blocks_thread) return false;
         std::vector<HandlerKey> holders;
         holders.reserve(blockers.size());
         for (const TurnHolder* blocker : blockers)
             holders.push_back(key_of_handler(handler_.tid_, blocker->id));
-        return turns_.workers_.update(thread_, std::move(holders), stalled);
+        return turns_.workers_.update(thread_, std::move(holders));
     }
 
     // Returns how long no handler has returned. A pause of the process does not count.

@@ -1,128 +1,132 @@
 """Finds deadlocks through a worker thread that handlers share.
 
-A worker may wait for a handler's turn while the holder of that turn has a job in the worker's
-queue. The engine cannot see that queue, so this module looks for it in the worker's stack. It runs
-only after a wait has lasted for 0.1 s. engine/locks/blocked_workers.hpp is the other half.
+A worker may wait for a handler's turn while the holder of that turn waits for a job in the worker's
+queue. The engine cannot see that queue, so this module looks for it among the objects that the
+thread was started with. It reports only what it can see, and runs none of the program's code.
+engine/locks/blocked_workers.hpp is the other half.
 """
 from __future__ import annotations
 
+import asyncio
 import collections
+import concurrent.futures
 import gc
 import queue
 import sys
 import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterator
 from types import FrameType, FunctionType, ModuleType
 from typing import Any, NamedTuple
 
-# Where it is unknown whose jobs wait for the workers, they may be the holder's after this long.
-_PATIENCE_SECONDS = 2
-# A job is searched for its request breadth first, through this many objects.
-_OBJECTS_PER_JOB = 200
+# The limits of a search: the objects that it visits, the parts of one, and the jobs of a queue.
+_OBJECTS_MAX, _PARTS_MAX, _JOBS_MAX = 200, 32, 1000
+_CONTAINERS = tuple, list, dict, set, frozenset, collections.deque
+_QUEUES = queue.Queue, queue.SimpleQueue, asyncio.BaseEventLoop
+_REPLIES = concurrent.futures.Future, asyncio.Future, threading.Event, queue.Queue
+_OPAQUE = type, ModuleType, FrameType, threading.Thread, *_QUEUES, *_REPLIES
+
+# It gives the engine's key of the handler for a request's Tid, and None for all else.
+KeyOf = Callable[[object], int | None]
 
 
 class Worker(NamedTuple):
-    """A thread that waits for a turn. Handlers are named by the engine's keys."""
+    """A thread that waits for the turns of `holders`, or else for their transaction's lock."""
 
     thread: int
     handler: int
     holders: list[int]
-    stalled_seconds: float
 
 
-class _Pool:
-    """What the threads of a pool have in common: their function, and the queues that it reads."""
-
-    def __init__(self, innermost: FrameType) -> None:
-        frames = []
-        frame: FrameType | None = innermost
-        while frame is not None:
-            if frame.f_globals is not vars(threading) or not frames:
-                frames.append(frame)
-            frame = frame.f_back
-        self.code = frames[-1].f_code
-        self._frames = frames[::-1]
-
-    def queues(self) -> dict[int, Any]:
-        """The outermost frame that refers to any queue is the one that takes the jobs."""
-        for frame in self._frames:
-            if found := {id(one): one for one in _queues_in(frame)}:
-                return found
-        return {}
+def _is_a(value: object, kinds: Any) -> bool:
+    """Unlike isinstance, it does not ask the value for its class."""
+    return issubclass(type(value), kinds)
 
 
-def _queues_in(frame: FrameType) -> Iterable[Any]:
-    names = frame.f_code.co_names
-    for value in [*frame.f_locals.values(), *map(frame.f_globals.get, names)]:
-        for candidate in (value, *_attributes_of(value, names)):
-            if issubclass(type(candidate), (queue.Queue, queue.SimpleQueue, collections.deque)):
-                yield candidate
+def _parts_of(value: Any, with_globals: bool) -> list[Any]:
+    if type(value) is FunctionType:
+        names = value.__code__.co_names if with_globals else ()
+        return [*(value.__closure__ or ()), value.__defaults__, value.__kwdefaults__,
+                *map(value.__globals__.get, names)]
+    if _is_a(value, _OPAQUE) or any(_is_a(value, kind) and kind.__len__(value) > _PARTS_MAX
+                                    for kind in _CONTAINERS):
+        return []
+    return gc.get_referents(value)[:2 * _PARTS_MAX]
 
 
-def _attributes_of(value: object, names: Iterable[str]) -> Iterable[object]:
-    """It runs no property or __getattr__ of the program."""
-    try:
-        return map(object.__getattribute__(value, "__dict__").get, names)
-    except AttributeError:
-        return ()
+def _levels_from(level: list[Any], with_globals: bool = False) -> Iterator[list[Any]]:
+    """Yields the objects that can be reached, nearest first."""
+    seen = {id(value): value for value in level}
+    while level and len(seen) < _OBJECTS_MAX:
+        yield level
+        parts = {id(part): part for value in level for part in _parts_of(value, with_globals)}
+        level = [part for key, part in parts.items() if key not in seen]
+        seen |= parts
+    yield level
+
+
+def _queues_of(thread: threading.Thread) -> dict[int, tuple[int, Any]]:
+    """Returns each queue and its distance, by its id."""
+    levels = _levels_from([*vars(thread).values(), type(thread).run], with_globals=True)
+    return {id(value): (distance, value) for distance, level in enumerate(levels)
+            for value in level if _is_a(value, _QUEUES)}
 
 
 def _jobs_in(jobs: Any) -> list[object]:
-    if isinstance(jobs, queue.Queue):
-        return list(jobs.queue)
-    if isinstance(jobs, collections.deque):
-        return list(jobs)
+    if _is_a(jobs, asyncio.BaseEventLoop):
+        return list(jobs._ready)
     # A SimpleQueue shows its items only to the collector, and before Python 3.13 in one list.
-    items = [one for one in gc.get_referents(jobs) if one is not type(jobs)]
-    if sys.version_info < (3, 13):
-        return [job for one in items for job in list(one) if job is not None]
-    return items
+    if _is_a(jobs, queue.SimpleQueue) and sys.version_info >= (3, 13):
+        return gc.get_referents(jobs)
+    parts = list(vars(jobs).values()) if _is_a(jobs, queue.Queue) else gc.get_referents(jobs)
+    return [job for part in parts if type(part) in (list, collections.deque) for job in list(part)]
 
 
-def _handlers_of(job: object, key_of: Callable[[object], int | None]) -> set[int]:
-    """Returns the handlers whose requests the job has in its arguments, closure or context."""
-    found: set[int] = set()
-    objects, seen = [job], {id(job)}
-    for one in objects:
-        if (key := key_of(one)) is not None:
-            found.add(key)
-        elif not found and not issubclass(type(one), (type, ModuleType, FrameType)):
-            parts = ([one.__closure__, one.__defaults__, one.__kwdefaults__]
-                     if type(one) is FunctionType else gc.get_referents(one))
-            for part in parts[:_OBJECTS_PER_JOB // 10]:
-                if id(part) not in seen and len(objects) < _OBJECTS_PER_JOB:
-                    seen.add(id(part))
-                    objects.append(part)
-    return found
+def _is_awaited(reply: Any) -> bool:
+    if _is_a(reply, concurrent.futures.Future):
+        return bool(reply._condition._waiters or reply._waiters or
+                    any(getattr(callback, "__module__", "") == "asyncio.futures"
+                        for callback in list(reply._done_callbacks)))
+    if _is_a(reply, asyncio.Future):
+        return bool(reply._callbacks)
+    return bool((reply._cond if _is_a(reply, threading.Event) else reply.not_empty)._waiters)
 
 
-def find_deadlocked(workers: list[Worker], key_of: Callable[[object], int | None]) -> set[int]:
-    """Returns the threads that cannot go on. `key_of` gives None for all but a request's Tid."""
-    pools = {thread: _Pool(frame) for thread, frame in sys._current_frames().items()
-             if thread != threading.get_ident()}
-    waiting = {worker.thread: worker for worker in workers if worker.thread in pools}
+def _handlers_waiting_for(job: object, key_of: KeyOf) -> set[int]:
+    """The job's nearest request names its handler, and its nearest reply must have a waiter."""
+    handlers: set[int] = set()
+    replies: list[Any] = []
+    for level in _levels_from([job]):
+        handlers = handlers or {key for value in level if (key := key_of(value)) is not None}
+        replies = replies or [value for value in level if _is_a(value, _REPLIES)]
+        if handlers and replies:
+            return handlers if any(map(_is_awaited, replies)) else set()
+    return set()
+
+
+def find_deadlocked(workers: list[Worker], key_of: KeyOf) -> set[int]:
+    """Returns the threads that cannot go on."""
+    blocked = {worker.thread: worker for worker in workers}
+    threads = {thread.ident or 0: thread for thread in threading.enumerate()}
+    queues = {ident: _queues_of(threads[ident]) for ident in blocked if ident in threads}
+    # A queue's readers are those nearest to it. A producer among them only hides a deadlock.
+    nearest = sorted((one for found in queues.values() for one in found.values()),
+                     key=lambda one: -one[0])
     deadlocked: set[int] = set()
-    while waiting:
-        pool = pools[next(iter(waiting))]
-        queues = pool.queues()
-        threads = {next(iter(waiting))} | {
-            thread for thread, other in pools.items()
-            if other.code is pool.code and other.queues().keys() == queues.keys()}
-        members = [waiting.pop(thread) for thread in threads if thread in waiting]
-        if len(members) == len(threads):  # Otherwise another thread will take the jobs.
-            owners = [_handlers_of(job, key_of) for jobs in queues.values()
-                      for job in _jobs_in(jobs)]
-            if _is_stuck(members, owners if queues else [set()]):
-                deadlocked |= threads
+    for key, (distance, jobs) in {id(one[1]): one for one in nearest}.items():
+        held_up = {handler for job in _jobs_in(jobs)[:_JOBS_MAX]
+                   for handler in _handlers_waiting_for(job, key_of)}
+        if not any(held_up.intersection(worker.holders) for worker in workers):
+            continue
+        queues |= {ident: _queues_of(thread) for ident, thread in threads.items()
+                   if ident not in queues}
+        readers = {ident for ident, found in queues.items()
+                   if key in found and found[key][0] <= distance}
+        if readers <= blocked.keys() and _are_stuck([blocked[one] for one in readers], held_up):
+            deadlocked |= readers
     return deadlocked
 
 
-def _is_stuck(workers: list[Worker], owners_of_jobs: list[set[int]]) -> bool:
+def _are_stuck(workers: list[Worker], held_up: set[int]) -> bool:
     """Each worker must wait for a handler that in turn waits for one of the workers."""
-    if not owners_of_jobs:
-        return False
-    held_up = {worker.handler for worker in workers}.union(*owners_of_jobs)
-    if all(held_up.intersection(worker.holders) for worker in workers):
-        return True
-    return (not all(owners_of_jobs) and
-            all(worker.stalled_seconds >= _PATIENCE_SECONDS for worker in workers))
+    held_up = held_up | {worker.handler for worker in workers}
+    return all(held_up.intersection(worker.holders) for worker in workers if worker.handler != 0)

@@ -9,7 +9,7 @@ import weakref
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import TYPE_CHECKING, Any
 
-from . import _native, _workers
+from . import _native
 from ._awaiting import running_loop
 from ._common import Buffer
 from .errors import Closed, Error, ProgramError, error_within
@@ -42,7 +42,9 @@ def _key_of_handler(value: object) -> int | None:
     return _native.rpc_handler_key(*value._handler) if type(value) is _HandlerTid else None
 
 
-def _find_deadlocked(workers: list[tuple[int, int, list[int], float]]) -> set[int]:
+def _find_deadlocked(workers: list[tuple[int, int, list[int]]]) -> set[int]:
+    from . import _workers  # It imports asyncio, which takes long.
+
     return _workers.find_deadlocked([_workers.Worker(*one) for one in workers], _key_of_handler)
 
 

@@ -158,8 +158,7 @@ void inspect_workers(std::vector<BlockedWorker>& workers) {
     called_back_whole([&] {
         py::list described;
         for (const BlockedWorker& worker : workers)
-            described.append(py::make_tuple(worker.thread, worker.handler, worker.holders,
-                                            std::chrono::duration<double>(worker.stalled).count()));
+            described.append(py::make_tuple(worker.thread, worker.handler, worker.holders));
         const py::set deadlocked = call_python(find_deadlocked_workers, described);
         for (BlockedWorker& worker : workers)
             worker.is_deadlocked = deadlocked.contains(worker.thread);

@@ -1,5 +1,6 @@
 """Handlers that give their request to a worker thread."""
 import asyncio
+import collections
 import contextlib
 import queue
 import threading
@@ -91,13 +92,14 @@ class Bank:
 class QueueWorker:
     """A worker as programs write it, with the `submit` of an executor."""
 
-    def __init__(self):
-        self.jobs = queue.Queue()
+    def __init__(self, kind=queue.Queue):
+        self.errors, self.jobs, self.history = queue.Queue(), kind(), collections.deque()
         threading.Thread(target=self.work, daemon=True).start()
 
     def work(self):
         while job := self.jobs.get():
             run_job(*job)
+            self.history.append(job)
 
     def submit(self, *job):
         self.jobs.put((future := Future(), *job))
@@ -125,24 +127,18 @@ class LoopWorker:
         self.loop.call_soon_threadsafe(self.loop.stop)
 
 
-class ListWorker(QueueWorker):
-    """The node cannot find this one's queue."""
+class OwnQueue(queue.Queue):
+    def _init(self, maxsize):
+        self.items = []
 
-    def __init__(self):
-        self.list, self.count = [], threading.Semaphore(0)
-        super().__init__()
+    def _qsize(self):
+        return len(self.items)
 
-    def work(self):
-        while self.count.acquire() and self.list:
-            run_job(*self.list.pop(0))
+    def _put(self, item):
+        self.items.append(item)
 
-    def submit(self, *job):
-        self.list.append((future := Future(), *job))
-        self.count.release()
-        return future
-
-    def shutdown(self):
-        self.count.release()
+    def _get(self):
+        return self.items.pop(0)
 
 
 def run_job(future, function, *arguments):
@@ -153,9 +149,9 @@ def run_job(future, function, *arguments):
 
 
 WORKERS = {"executor": lambda: ThreadPoolExecutor(1), "two threads": lambda: ThreadPoolExecutor(2),
-           "queue": QueueWorker, "loop": LoopWorker, "list": ListWorker}
-# It is longer than the patience for jobs of unknown origin.
-LONG_PAUSE = 2.6
+           "queue": QueueWorker, "loop": LoopWorker, "own queue": lambda: QueueWorker(OwnQueue)}
+# A deadlock would be found within this time.
+LONG_PAUSE = 1
 
 
 @pytest.fixture
@@ -222,18 +218,49 @@ def two_jobs(bank, worker, second_job):
     assert bank.store.data[b"count"] == CALLS
 
 
-@pytest.mark.parametrize("worker", ["executor", "two threads", "queue", "loop"], indirect=True)
-def test_a_queued_job_of_the_holder_is_a_deadlock_without_patience(bank, worker, monkeypatch):
-    monkeypatch.setattr(cnb._workers, "_PATIENCE_SECONDS", 1000)
+@pytest.mark.parametrize("worker", WORKERS, indirect=True)
+def test_a_queued_job_for_which_the_holder_waits_is_a_deadlock(bank, worker):
     two_jobs(bank, worker,
              lambda request: worker.submit(bank.store.put, request.tid, b"other", 1).result())
     assert bank.attempts == 2
 
 
-@pytest.mark.parametrize("worker", ["executor", "list"], indirect=True)
-def test_a_job_of_unknown_origin_may_be_the_holders(bank, worker):
-    two_jobs(bank, worker, lambda request: worker.submit(len, ()).result())
-    assert bank.attempts == 2
+@pytest.mark.parametrize("worker", ["executor", "queue"], indirect=True)
+def test_a_job_for_which_the_holder_does_not_wait_is_no_deadlock(bank, worker):
+    two_jobs(bank, worker,
+             lambda request: (worker.submit(repr, request.tid), time.sleep(LONG_PAUSE)))
+    assert bank.attempts == 1
+
+
+def test_a_thread_that_waits_for_the_lock_is_no_spare_thread(bank):
+    def older_transaction():
+        with bank.server.begin(600) as transaction:
+            has_begun.set()
+            has_turn.wait(60)
+            job = pool.submit(bank.store.get, transaction.tid, b"count")
+            is_waiting.set()
+            job.result()
+
+    def handler(request):
+        if request.payload != b"0" and bank.attempts == 1:
+            is_waiting.wait(60)
+        job = pool.submit(bank.store.add, request.tid, b"count")
+        submitted.release()
+        job.result()
+        if request.payload == b"0" and bank.attempts == 1:
+            has_turn.set()
+            for _ in range(CALLS):
+                submitted.acquire()
+            pool.submit(bank.store.put, request.tid, b"other", 1).result()
+
+    has_begun, has_turn, is_waiting = threading.Event(), threading.Event(), threading.Event()
+    submitted = threading.Semaphore(0)
+    with ThreadPoolExecutor(2) as pool, ThreadPoolExecutor(1) as beside:
+        older = beside.submit(older_transaction)
+        has_begun.wait(60)
+        bank.commit(handler)
+        older.result()
+    assert (bank.store.data[b"count"], bank.attempts) == (CALLS, 2)
 
 
 @pytest.mark.parametrize("worker", ["executor", "queue"], indirect=True)
@@ -272,7 +299,7 @@ def test_an_async_holder_that_sleeps_keeps_its_turn(bank):
 
 
 @pytest.mark.parametrize("worker", ["executor"], indirect=True)
-def test_async_handlers_that_share_a_worker_commit(bank, worker, monkeypatch):
+def test_async_handlers_that_share_a_worker_commit(bank, worker):
     async def handler(request):
         loop = asyncio.get_running_loop()
         if bank.attempts == 1:
@@ -280,7 +307,6 @@ def test_async_handlers_that_share_a_worker_commit(bank, worker, monkeypatch):
         old = await loop.run_in_executor(worker, bank.store.get, request.tid, b"count")
         await loop.run_in_executor(worker, lambda: bank.store.put(request, b"count", old + 1))
 
-    monkeypatch.setattr(cnb._workers, "_PATIENCE_SECONDS", 1000)
     all_have_begun = asyncio.Barrier(CALLS)
     bank.commit_in_loop(handler)
     assert (bank.store.data, bank.attempts) == ({b"count": CALLS}, 2)
