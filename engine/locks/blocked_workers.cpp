@@ -15,18 +15,18 @@ std::atomic<WorkerInspector> worker_inspector = nullptr;
 
 }  // namespace
 
-HandlerKey key_of_handler(const Tid& tid, uint64_t call) {
-    return std::hash<Tid>()(tid) ^ call;
+OwnerKey key_of(const Tid& tid, uint64_t handler) {
+    return std::hash<Tid>()(tid) ^ handler;
 }
 
 void set_worker_inspector(WorkerInspector inspector) {
     worker_inspector = inspector;
 }
 
-BlockedWorkers::Entry::Entry(BlockedWorkers& workers, HandlerKey handler) : workers_(workers) {
+BlockedWorkers::Entry::Entry(BlockedWorkers& workers, OwnerKeys owners) : workers_(workers) {
     const OnMemoryShortage waits(OnMemoryShortage::wait);
     const LockQueue::Guard guard = LockQueue::lock();
-    workers_.by_thread_[::pthread_self()] = {{.thread = ::pthread_self(), .handler = handler}};
+    workers_.by_thread_[::pthread_self()] = {{.thread = ::pthread_self(), .owners = owners}};
 }
 
 BlockedWorkers::Entry::~Entry() {
@@ -34,7 +34,7 @@ BlockedWorkers::Entry::~Entry() {
     workers_.by_thread_.erase(::pthread_self());
 }
 
-bool BlockedWorkers::update(pthread_t thread, std::vector<HandlerKey> holders) {
+bool BlockedWorkers::update(pthread_t thread, std::vector<OwnerKey> holders) {
     const auto found = by_thread_.find(thread);
     if (found == by_thread_.end()) return false;
     Listed& listed = found->second;
@@ -48,9 +48,8 @@ void BlockedWorkers::inspect(LockQueue::Guard& guard, const DeadlockDetector& de
     if (inspector == nullptr || by_thread_.empty()) return;
     const Clock::time_point begin = Clock::now();
     if (begin < next_inspection_) return;
-    std::vector<BlockedWorker> workers;
+    std::vector<BlockedWorker> workers = deadlocks.workers_waiting_for_locks();
     for (const auto& [thread, listed] : by_thread_) workers.push_back(listed.worker);
-    for (const pthread_t thread : deadlocks.threads_behind_turns()) workers.push_back({thread});
     next_inspection_ = Clock::time_point::max();
     guard.unlock();
     inspector(workers);
@@ -62,8 +61,8 @@ void BlockedWorkers::inspect(LockQueue::Guard& guard, const DeadlockDetector& de
         const auto found = by_thread_.find(inspected.thread);
         if (found == by_thread_.end()) continue;
         Listed& listed = found->second;
-        const bool is_same_wait = listed.worker.handler == inspected.handler &&
-                                  listed.worker.holders == inspected.holders;
+        const bool is_same_wait =
+            listed.worker.owners == inspected.owners && listed.worker.holders == inspected.holders;
         listed.findings = is_same_wait && inspected.is_deadlocked ? listed.findings + 1 : 0;
     }
 }

@@ -11,6 +11,7 @@
 
 #include <pthread.h>
 
+#include <array>
 #include <chrono>
 #include <cstdint>
 #include <unordered_map>
@@ -22,17 +23,17 @@ namespace cinnabar {
 
 class DeadlockDetector;
 
-// Identifies a handler within the process, by a hash of its transaction and its call.
-using HandlerKey = uint64_t;
-HandlerKey key_of_handler(const Tid& tid, uint64_t call);
-// Returns 0 if the calling thread works for no handler.
-HandlerKey key_of_current_handler();
+// Identifies a handler or a transaction within the process, by a hash.
+using OwnerKey = uint64_t;
+OwnerKey key_of(const Tid& tid, uint64_t handler = 0);
+// The keys of a handler and of its transaction. Those that are unknown are 0.
+using OwnerKeys = std::array<OwnerKey, 2>;
+OwnerKeys keys_of_current_handler();
 
-// Its handler is 0 if it waits for a lock, which the transaction of another blocked worker holds.
 struct BlockedWorker {
     pthread_t thread = {};
-    HandlerKey handler = 0;
-    std::vector<HandlerKey> holders = {};  // It waits for the turns of these.
+    OwnerKeys owners = {};               // It works for these.
+    std::vector<OwnerKey> holders = {};  // It waits for their turns, or else for their locks.
     bool is_deadlocked = false;
 };
 
@@ -47,7 +48,7 @@ class BlockedWorkers {
     // Lists the calling thread while it exists. Do not hold LockQueue::lock() for its lifetime.
     class Entry {
       public:
-        Entry(BlockedWorkers& workers, HandlerKey handler);
+        Entry(BlockedWorkers& workers, OwnerKeys owners);
         Entry(const Entry&) = delete;
         ~Entry();
 
@@ -57,7 +58,7 @@ class BlockedWorkers {
 
     // Records what a thread waits for. Returns whether two inspections in a row have found that
     // wait to be a deadlock. One alone may have come just before a pool has started another thread.
-    bool update(pthread_t thread, std::vector<HandlerKey> holders);
+    bool update(pthread_t thread, std::vector<OwnerKey> holders);
     // Asks the inspector, if that takes at most a tenth of the time. It releases the guard
     // meanwhile.
     void inspect(LockQueue::Guard& guard, const DeadlockDetector& deadlocks);

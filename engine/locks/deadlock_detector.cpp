@@ -57,20 +57,17 @@ bool DeadlockDetector::free_thread_for(const Tid& holder) {
     return true;
 }
 
-std::vector<pthread_t> DeadlockDetector::threads_behind_turns() const {
-    const auto waits_for_turn = [this](const TransactionAge& holder) {
-        const auto [first, last] = waiting_.equal_range(holder.tid);
-        return std::any_of(first, last,
-                           [](const auto& one) { return one.second.waiter->handler != nullptr; });
-    };
-    std::vector<pthread_t> threads;
+std::vector<BlockedWorker> DeadlockDetector::workers_waiting_for_locks() const {
+    std::vector<BlockedWorker> workers;
     for (const auto& [tid, waiting] : waiting_) {
         const LockQueue::Waiter& waiter = *waiting.waiter;
-        if (waiter.handler == nullptr && waiter.blocks_thread && !waiting.is_in_nodes_thread &&
-            std::ranges::any_of(waiter.table.holders_for(waiter), waits_for_turn))
-            threads.push_back(waiting.thread);
+        if (waiter.handler != nullptr || !waiter.blocks_thread || waiting.is_in_nodes_thread)
+            continue;
+        workers.push_back({waiting.thread, {waiting.handler, key_of(tid)}});
+        for (const TransactionAge& holder : waiter.table.holders_for(waiter))
+            workers.back().holders.push_back(key_of(holder.tid));
     }
-    return threads;
+    return workers;
 }
 
 void DeadlockDetector::report(NodeCounters& counters) const {
@@ -151,8 +148,12 @@ std::vector<EdgeChaser::Request> DeadlockDetector::requests_of(const Tid& tid) {
     return requests;
 }
 
+// A handler that waits for its turn depends on a sibling, which may be idle.
 std::chrono::milliseconds DeadlockDetector::idle_time_of(const Tid& tid) {
-    return waiting_.contains(tid) ? std::chrono::milliseconds() : host_.idle_time_of(tid);
+    const auto [first, last] = waiting_.equal_range(tid);
+    const bool waits_for_lock = std::any_of(
+        first, last, [](const auto& one) { return one.second.waiter->handler == nullptr; });
+    return waits_for_lock ? std::chrono::milliseconds() : host_.idle_time_of(tid);
 }
 
 bool DeadlockDetector::try_abort(const Tid& tid, uint64_t request, const std::string& why) {

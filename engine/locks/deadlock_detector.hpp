@@ -13,13 +13,12 @@
 // LockQueue::lock() guards all state, and is held during every call of the Host.
 #pragma once
 
-#include <pthread.h>
-
 #include <chrono>
 #include <map>
 #include <optional>
 #include <unordered_map>
 
+#include "locks/blocked_workers.hpp"
 #include "locks/edge_chaser.hpp"
 #include "locks/lock_queue.hpp"
 #include "locks/wait_die.hpp"
@@ -62,9 +61,8 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
     // Aborts the youngest other transaction that waits for a lock in a thread of the node. Returns
     // false if there is none.
     bool free_thread_for(const Tid& holder);
-    // The program's threads that wait for a lock of a transaction which waits for a turn itself.
-    // Hold LockQueue::lock().
-    std::vector<pthread_t> threads_behind_turns() const;
+    // The program's threads that wait for a lock. Hold LockQueue::lock().
+    std::vector<BlockedWorker> workers_waiting_for_locks() const;
     void report(NodeCounters& counters) const;
     std::map<Tid, std::vector<TransactionStatus::LockWait>> waits() const;
     // Counts a transaction whose handlers could not be ordered. The caller holds the mutex.
@@ -79,6 +77,7 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
         bool blocks_loop;
         bool is_in_nodes_thread, is_in_server_thread;
         pthread_t thread = ::pthread_self();
+        OwnerKey handler = keys_of_current_handler()[0];
     };
 
     // As LockQueue::Observer.

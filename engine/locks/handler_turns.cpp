@@ -45,9 +45,10 @@ constexpr const char* kEndedWhileWaiting =
 
 constinit thread_local HandlerTurns::Handler* HandlerTurns::Handler::of_this_thread = nullptr;
 
-HandlerKey key_of_current_handler() {
+OwnerKeys keys_of_current_handler() {
     const HandlerTurns::Handler* const handler = HandlerTurns::Handler::of_this_thread;
-    return handler != nullptr ? key_of_handler(handler->tid_, handler->holder_.id) : 0;
+    if (handler == nullptr) return {};
+    return {key_of(handler->tid_, handler->holder_.id), key_of(handler->tid_)};
 }
 
 // Holds a shard's mutex, and on demand that of the queues too.
@@ -331,10 +332,10 @@ class HandlerTurns::Request final : public LockRequest {
 
     bool is_deadlocked_worker(const std::vector<TurnHolder*>& blockers) {
         if (!waiter().blocks_thread) return false;
-        std::vector<HandlerKey> holders;
+        std::vector<OwnerKey> holders;
         holders.reserve(blockers.size());
         for (const TurnHolder* blocker : blockers)
-            holders.push_back(key_of_handler(handler_.tid_, blocker->id));
+            holders.push_back(key_of(handler_.tid_, blocker->id));
         return turns_.workers_.update(thread_, std::move(holders));
     }
 
@@ -405,7 +406,7 @@ Result<void> HandlerTurns::Handler::take_turn(const void* table, const LockView&
     // The node starts more threads of its own as needed, so no handler depends on one of those.
     std::optional<BlockedWorkers::Entry> worker;
     if (!turns_.host_.waits().executor().is_own_thread())
-        worker.emplace(turns_.workers_, key_of_handler(tid_, holder_.id));
+        worker.emplace(turns_.workers_, OwnerKeys{key_of(tid_, holder_.id), key_of(tid_)});
     const auto request = enqueue(table, lock.to_lock(), nullptr);
     return request ? request->sleep() : Result<void>();
 }

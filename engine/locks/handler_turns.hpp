@@ -158,7 +158,7 @@ class HandlerTurns::Handler {
 
   private:
     friend class HandlerTurns;
-    friend HandlerKey key_of_current_handler();
+    friend OwnerKeys keys_of_current_handler();
 
     void release_turns(Guard& guard);
     bool try_acquire(LockQueue::Waiter& waiter) const;

@@ -25,15 +25,15 @@ _QUEUES = queue.Queue, queue.SimpleQueue, asyncio.BaseEventLoop
 _REPLIES = concurrent.futures.Future, asyncio.Future, threading.Event, queue.Queue
 _OPAQUE = type, ModuleType, FrameType, threading.Thread, *_QUEUES, *_REPLIES
 
-# It gives the engine's key of the handler for a request's Tid, and None for all else.
-KeyOf = Callable[[object], int | None]
+# For a request's Tid it gives the engine's keys of the handler and the transaction, and else none.
+OwnersOf = Callable[[object], list[int]]
 
 
 class Worker(NamedTuple):
-    """A thread that waits for the turns of `holders`, or else for their transaction's lock."""
+    """A thread that waits for the turns of handlers, or for the locks of transactions."""
 
     thread: int
-    handler: int
+    owners: list[int]
     holders: list[int]
 
 
@@ -91,19 +91,19 @@ def _is_awaited(reply: Any) -> bool:
     return bool((reply._cond if _is_a(reply, threading.Event) else reply.not_empty)._waiters)
 
 
-def _handlers_waiting_for(job: object, key_of: KeyOf) -> set[int]:
+def _owners_waiting_for(job: object, owners_of: OwnersOf) -> set[int]:
     """The job's nearest request names its handler, and its nearest reply must have a waiter."""
-    handlers: set[int] = set()
+    owners: set[int] = set()
     replies: list[Any] = []
     for level in _levels_from([job]):
-        handlers = handlers or {key for value in level if (key := key_of(value)) is not None}
+        owners = owners or {key for value in level for key in owners_of(value)}
         replies = replies or [value for value in level if _is_a(value, _REPLIES)]
-        if handlers and replies:
-            return handlers if any(map(_is_awaited, replies)) else set()
+        if owners and replies:
+            return owners if any(map(_is_awaited, replies)) else set()
     return set()
 
 
-def find_deadlocked(workers: list[Worker], key_of: KeyOf) -> set[int]:
+def find_deadlocked(workers: list[Worker], owners_of: OwnersOf) -> set[int]:
     """Returns the threads that cannot go on."""
     blocked = {worker.thread: worker for worker in workers}
     threads = {thread.ident or 0: thread for thread in threading.enumerate()}
@@ -113,8 +113,8 @@ def find_deadlocked(workers: list[Worker], key_of: KeyOf) -> set[int]:
                      key=lambda one: -one[0])
     deadlocked: set[int] = set()
     for key, (distance, jobs) in {id(one[1]): one for one in nearest}.items():
-        held_up = {handler for job in _jobs_in(jobs)[:_JOBS_MAX]
-                   for handler in _handlers_waiting_for(job, key_of)}
+        held_up = {owner for job in _jobs_in(jobs)[:_JOBS_MAX]
+                   for owner in _owners_waiting_for(job, owners_of)}
         if not any(held_up.intersection(worker.holders) for worker in workers):
             continue
         queues |= {ident: _queues_of(thread) for ident, thread in threads.items()
@@ -127,6 +127,6 @@ def find_deadlocked(workers: list[Worker], key_of: KeyOf) -> set[int]:
 
 
 def _are_stuck(workers: list[Worker], held_up: set[int]) -> bool:
-    """Each worker must wait for a handler that in turn waits for one of the workers."""
-    held_up = held_up | {worker.handler for worker in workers}
-    return all(held_up.intersection(worker.holders) for worker in workers if worker.handler != 0)
+    """Each worker must wait for a holder that in turn waits for one of the workers."""
+    held_up = held_up.union(*(worker.owners for worker in workers))
+    return all(held_up.intersection(worker.holders) for worker in workers)

@@ -38,14 +38,14 @@ class _HandlerTid(Tid):
         return Tid, tuple(self)
 
 
-def _key_of_handler(value: object) -> int | None:
-    return _native.rpc_handler_key(*value._handler) if type(value) is _HandlerTid else None
+def _owners_of(value: object) -> list[int]:
+    return _native.rpc_owner_keys(*value._handler) if type(value) is _HandlerTid else []
 
 
-def _find_deadlocked(workers: list[tuple[int, int, list[int]]]) -> set[int]:
+def _find_deadlocked(workers: list[tuple[int, list[int], list[int]]]) -> set[int]:
     from . import _workers  # It imports asyncio, which takes long.
 
-    return _workers.find_deadlocked([_workers.Worker(*one) for one in workers], _key_of_handler)
+    return _workers.find_deadlocked([_workers.Worker(*one) for one in workers], _owners_of)
 
 
 def prepare_handlers() -> None:

@@ -158,7 +158,7 @@ void inspect_workers(std::vector<BlockedWorker>& workers) {
     called_back_whole([&] {
         py::list described;
         for (const BlockedWorker& worker : workers)
-            described.append(py::make_tuple(worker.thread, worker.handler, worker.holders));
+            described.append(py::make_tuple(worker.thread, worker.owners, worker.holders));
         const py::set deadlocked = call_python(find_deadlocked_workers, described);
         for (BlockedWorker& worker : workers)
             worker.is_deadlocked = deadlocked.contains(worker.thread);
@@ -166,18 +166,18 @@ void inspect_workers(std::vector<BlockedWorker>& workers) {
     });
 }
 
-// Returns 0 after the handler has returned.
-HandlerKey handler_key(const py::int_& handle, bool is_async) {
+// They are 0 after the handler has returned.
+OwnerKeys owner_keys(const py::int_& handle, bool is_async) {
     const HandlerScope::Handler handler{PyLong_AsVoidPtr(handle.ptr()), is_async};
-    HandlerKey key = 0;
+    OwnerKeys keys = {};
     without_gil([&] {
         handler.try_run([&] {
-            key = key_of_current_handler();
+            keys = keys_of_current_handler();
             return CNB_OK;
         });
         return CNB_OK;
     });
-    return key;
+    return keys;
 }
 
 void prepare_handlers(py::handle tid_type, py::handle running_variable,
@@ -201,7 +201,7 @@ py::capsule handle_in_loop(Completions& loop, uint64_t token, const Handle& node
 
 void add_responders(py::module_& module) {
     module.def("rpc_prepare_handlers", prepare_handlers);
-    module.def("rpc_handler_key", handler_key);
+    module.def("rpc_owner_keys", owner_keys);
     module.def("rpc_handle_async", handle_in_loop);
     module.def("responder_number", [](const Handle& responder) {
         return reinterpret_cast<uintptr_t>(static_cast<cnb_responder*>(responder));

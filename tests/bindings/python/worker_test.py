@@ -71,7 +71,6 @@ class Bank:
 
         self.client.wait_for(SERVER, 60)
         self.client.run_transaction(body)
-        self.server.drain(60)
 
     def commit(self, handler):
         self.serve(handler)
@@ -79,6 +78,7 @@ class Bank:
             self.call_all()
         finally:
             self._free.set()
+        self.server.drain(60)
 
     def commit_in_loop(self, handler):
         async def main():
@@ -87,6 +87,7 @@ class Bank:
             await asyncio.to_thread(self.call_all)
 
         asyncio.run(main())
+        self.server.drain(60)
 
 
 class QueueWorker:
@@ -310,6 +311,24 @@ def test_async_handlers_that_share_a_worker_commit(bank, worker):
     all_have_begun = asyncio.Barrier(CALLS)
     bank.commit_in_loop(handler)
     assert (bank.store.data, bank.attempts) == ({b"count": CALLS}, 2)
+
+
+def test_transactions_with_parallel_calls_share_a_small_pool(bank):
+    async def handler(request):
+        old = await asyncio.to_thread(bank.store.get, request.tid, b"count")
+        await asyncio.to_thread(bank.store.put, request.tid, b"count", old + 1)
+
+    async def main():
+        loop = asyncio.get_running_loop()
+        loop.set_default_executor(ThreadPoolExecutor(3))
+        bank._free.set()
+        bank.serve(handler)
+        await asyncio.gather(*(loop.run_in_executor(clients, bank.call_all) for _ in range(4)))
+
+    with ThreadPoolExecutor(4) as clients:
+        asyncio.run(main())
+    bank.server.drain(60)
+    assert bank.store.data == {b"count": 4 * CALLS}
 
 
 def test_a_worker_waits_for_room_for_its_calls(pool):
