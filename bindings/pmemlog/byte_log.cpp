@@ -10,6 +10,7 @@
 #include <random>
 
 #include "os/file.hpp"
+#include "os/sync_owner.hpp"
 #include "pmemlog/prepared_file.hpp"
 
 namespace cinnabar::pmemlog {
@@ -78,7 +79,7 @@ Result<void> put_in_place(const std::filesystem::path& made, const std::filesyst
         os::Descriptor::open(path.parent_path() / ".", O_RDONLY | O_DIRECTORY);
     const bool is_linked = folder.valid() && ::chmod(made.c_str(), what.mode) == 0 &&
                            ::link(made.c_str(), path.c_str()) == 0;
-    const bool is_done = is_linked && ::fsync(folder.get()) == 0;
+    const bool is_done = is_linked && os::sync_with_metadata(folder.get()) == 0;
     const int error = errno;
     if (is_linked && !is_done) ::unlink(path.c_str());  // A crash could lose it with its appends.
     if (is_done) return {};

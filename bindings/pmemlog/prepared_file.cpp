@@ -11,6 +11,7 @@
 #include <system_error>
 
 #include "os/reload.hpp"
+#include "os/sync_owner.hpp"
 
 namespace cinnabar::pmemlog {
 
@@ -62,9 +63,9 @@ int store_image(int file, const SparseImage& image) {
     if (const int number = resize_to(file, image.bytes)) return number;
     for (off_t offset = kBlockBytes; offset < image.bytes; offset += kBlockBytes)
         if (const int number = write_block(file, offset, image.at(offset))) return number;
-    if (::fsync(file) != 0) return errno;
+    if (os::sync_with_metadata(file) != 0) return errno;
     if (const int number = write_block(file, 0, image.at(0))) return number;
-    if (::fsync(file) == 0) return 0;
+    if (os::sync_with_metadata(file) == 0) return 0;
     const int number = errno;
     write_block(file, 0, Block{});  // The file can then be formatted again.
     return number;

@@ -48,7 +48,7 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
     static Result<std::unique_ptr<Engine>> open(const pool::Space& space, M& medium,
                                                 EngineOptions options, OpenReport& report) {
         pool::Space probed = space;
-        if (options.has_failed_write != nullptr) probed.find_unreadable = options.find_unreadable;
+        if (options.file_writes != nullptr) probed.find_unreadable = options.find_unreadable;
         const PoolScan scan =
             scan_pool(probed, options.parallel_for, M::mutant(Mutant::torn_run_accepted));
         report_scan(scan, space, report);
@@ -262,7 +262,7 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
             const uint64_t end = core->published();
             const auto last = core->pin(end - format::kLineBytes);
             if (!last) continue;
-            if (options_.has_failed_write != nullptr &&
+            if (options_.file_writes != nullptr &&
                 !options_.find_unreadable(last->life.base, last->life.offset_of(end)).empty())
                 return fail(Errc::io, "cannot read the newest records of stream '" + name +
                                           "'; repair the device, and run cinnabar check");

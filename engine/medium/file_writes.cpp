@@ -10,6 +10,8 @@
 #include <utility>
 
 #include "base/crc32c.hpp"
+#include "base/memory_shortage.hpp"
+#include "base/shared_word.hpp"
 #include "base/system_page.hpp"
 #include "base/thread_exit.hpp"
 #include "format/frame.hpp"
@@ -74,8 +76,97 @@ std::span<std::byte> staging_of_this_thread() {
     return staging.release()->bytes;
 }
 
+FileWrites::Target FileWrites::target_of(std::byte* to, uint64_t length) const {
+    for (PageCache* const cache : caches_)
+        if (const auto offset = cache->offset_of(to)) return {to, length, cache, *offset};
+    return {to, length};
+}
+
+// --- Through the mapping ------------------------------------------------------------------------
+
+template <class Store>
+bool FileWrites::try_store(const Target& target, const Store& store) {
+    using Access = os::WritablePages::Access;
+    if (target.cache != nullptr && !target.cache->overwrites_in_place()) return false;
+    os::WritablePages& pages =
+        target.cache != nullptr ? target.cache->syncs().writable_pages() : pages_without_cache_;
+    const Access access = pages.try_store({target.to, target.length}, target.offset, store);
+    if (access == Access::fails) record_failed_store(target);
+    return access != Access::excluded;
+}
+
+// Nothing keeps a write-back from coming between the two steps, so this is the last resort.
+template <class Store>
+void FileWrites::store_without_call(const Target& target, const Store& store) {
+    if (os::make_writable(target.to, target.length))
+        store();
+    else
+        record_failed_store(target);
+}
+
+void FileWrites::record_failed_store(const Target& target) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
+    const PageCache& cache = target.cache != nullptr ? *target.cache : *caches_.front();
+    cache.syncs().record(
+        fail(Errc::io,
+             "cannot store to a page of the pool: its device fails or is full, its file system has "
+             "shut down, or the file was truncated")
+            .value());
+}
+
+// --- By system calls ----------------------------------------------------------------------------
+
+// A write would lengthen a file that another program has truncated, where a store fails. The limit
+// on file sizes holds for writes within a larger file too, but not for its mapping.
+bool FileWrites::accepts_calls(const Target& target) {
+    if (target.cache == nullptr) return false;
+    // Unlike fstat, this does not make the kernel keep a finer timestamp for the next write.
+    const off_t file_bytes = ::lseek(target.cache->file().descriptor(), 0, SEEK_END);
+    const uint64_t end = target.offset + target.length;
+    return std::cmp_less_equal(end, file_bytes) && os::is_allowed_size(end);
+}
+
+void FileWrites::write(const Target& target, uint64_t at, Bytes bytes) {
+    const os::NoCancellation between_taking_and_publishing;
+    const os::File& file = target.cache->file();
+    if (os::write_within_limit(file.descriptor(), target.offset + at, bytes) >= 0) return;
+    const int number = errno;
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
+    target.cache->syncs().record(os::failed_to("write", file.path(), number).value());
+}
+
+void FileWrites::prepare_large_write(const Target& target) {
+    if (target.length < kLargeWriteBytes) return;
+    target.cache->make_way(target.to, target.length);
+    // The write may end with zeros, which the next frame replaces.
+    last_large_ends_[next_large_++ % last_large_ends_.size()].store(
+        whole_pages_of(reinterpret_cast<uintptr_t>(target.to) + target.length - 1),
+        std::memory_order_relaxed);
+}
+
 // The checksum is that of the copy, so it is right even if the caller's buffers change meanwhile.
-bool FileWrites::store_frame(std::byte* to, const FrameWords& header, std::span<const Bytes> parts,
+void FileWrites::write_frame(const Target& target, std::span<std::byte> staging,
+                             const FrameWords& header, std::span<const Bytes> parts,
+                             uint32_t seed) {
+    prepare_large_write(target);
+    if (target.length <= staging.size()) {
+        medium::store_frame(staging.data(), header, parts, seed, StoreKind::cached);
+        return write(target, 0, staging.first(target.length));
+    }
+    FrameBytes frame(header, parts);
+    uint32_t checksum = seed;
+    for (uint64_t at = 0; at < target.length; at += staging.size()) {
+        const auto piece = staging.first(std::min(staging.size(), target.length - at));
+        frame.fill(piece);
+        checksum = crc32c(checksum, piece.data(), piece.size());
+        write(target, at, piece);
+    }
+    write(target, kHoleAt, std::as_bytes(std::span(&checksum, 1)));
+}
+
+// --- The medium's calls -------------------------------------------------------------------------
+
+void FileWrites::store_frame(std::byte* to, const FrameWords& header, std::span<const Bytes> parts,
                              uint32_t seed, StoreKind kind) {
     uint64_t payload_bytes = 0;
     for (const Bytes& part : parts) payload_bytes += part.size();
@@ -83,69 +174,47 @@ bool FileWrites::store_frame(std::byte* to, const FrameWords& header, std::span<
         return address - end.load(std::memory_order_relaxed) < kAfterLargeBytes;
     };
     const bool is_alone = count_frame();
-    const uint64_t length = format::padded_bytes(payload_bytes);
+    const Target target = target_of(to, format::padded_bytes(payload_bytes));
+    const auto store = [&] { medium::store_frame(to, header, parts, seed, StoreKind::cached); };
     if (!is_alone && kind == StoreKind::cached && payload_bytes < kPayloadBytesMin &&
-        std::ranges::none_of(last_large_ends_, is_just_before))
-        return !make_writable(to, length);
-    const Target target = target_of(to, length);
-    if (target.cache == nullptr) return !make_writable(to, length);
+        std::ranges::none_of(last_large_ends_, is_just_before) && try_store(target, store))
+        return;
+    if (!accepts_calls(target)) return store_without_call(target, store);
     alignas(format::kLineBytes) std::array<std::byte, kOnStackBytes> on_stack;
-    const auto staging = length <= on_stack.size() ? on_stack : staging_of_this_thread();
-    if (staging.empty()) return !make_writable(to, length);
-
-    prepare_large_write(target, to, length);
-    if (length <= staging.size()) {
-        medium::store_frame(staging.data(), header, parts, seed, StoreKind::cached);
-        write(target, 0, staging.first(length));
-        return true;
-    }
-    FrameBytes frame(header, parts);
-    uint32_t checksum = seed;
-    for (uint64_t at = 0; at < length; at += staging.size()) {
-        const auto piece = staging.first(std::min(staging.size(), length - at));
-        frame.fill(piece);
-        checksum = crc32c(checksum, piece.data(), piece.size());
-        write(target, at, piece);
-    }
-    write(target, kHoleAt, std::as_bytes(std::span(&checksum, 1)));
-    return true;
+    const auto staging = target.length <= on_stack.size() ? on_stack : staging_of_this_thread();
+    write_frame(target, staging.empty() ? on_stack : staging, header, parts, seed);
 }
 
-bool FileWrites::copy(std::byte* to, Bytes from) {
+// The kernel copies an aligned word in one piece too.
+void FileWrites::store_word(uint64_t& word, uint64_t value) {
+    const Target target = target_of(reinterpret_cast<std::byte*>(&word), sizeof word);
+    const auto store = [&] { store_shared(word, value); };
+    if (try_store(target, store)) return;
+    if (!accepts_calls(target)) return store_without_call(target, store);
+    write(target, 0, std::as_bytes(std::span(&value, 1)));
+}
+
+void FileWrites::raise_word(uint64_t& word, uint64_t value) {
+    if (load_shared(word) >= value) return;
+    const std::lock_guard lock(raising_);
+    if (load_shared(word) < value) store_word(word, value);
+}
+
+void FileWrites::copy(std::byte* to, Bytes from) {
     const Target target = target_of(to, from.size());
-    if (target.cache == nullptr) return !make_writable(to, from.size());
-    prepare_large_write(target, to, from.size());
+    if (!accepts_calls(target))
+        return store_without_call(target, [&] { std::memcpy(to, from.data(), from.size()); });
+    prepare_large_write(target);
     write(target, 0, from);
-    return true;
 }
 
-void FileWrites::prepare_large_write(const Target& target, const std::byte* to, uint64_t length) {
-    if (length < kLargeWriteBytes) return;
-    target.cache->make_way(to, length);
-    // The write may end with zeros, which the next frame replaces.
-    last_large_ends_[next_large_++ % last_large_ends_.size()].store(
-        whole_pages_of(reinterpret_cast<uintptr_t>(to) + length - 1), std::memory_order_relaxed);
-}
-
-bool FileWrites::make_writable(const std::byte* to, uint64_t length) {
-    const auto begin = reinterpret_cast<uintptr_t>(to);
-    const uintptr_t first = begin / format::kPageBytes;
-    const uintptr_t last = (begin + length - 1) / format::kPageBytes;
-    const auto known = [this](uintptr_t page) -> std::atomic<uintptr_t>& {
-        return writable_pages_[page % writable_pages_.size()];
-    };
-    if (last - first <= 1 && known(first).load(std::memory_order_relaxed) == first &&
-        known(last).load(std::memory_order_relaxed) == last)
-        return true;
-    if (!os::make_writable(to, length)) {
-        record_failure(
-            "cannot store to a page of the pool: its device fails or is full, its file system has "
-            "shut down, or the file was truncated");
-        return false;
+void FileWrites::zero(std::byte* to, size_t length) {
+    static constexpr std::array<std::byte, kOnStackBytes> kZeros = {};
+    for (size_t at = 0; at < length; at += kZeros.size()) {
+        const size_t count = std::min(kZeros.size(), length - at);
+        if (!try_store(target_of(to + at, count), [&] { std::memset(to + at, 0, count); }))
+            copy(to + at, Bytes(kZeros).first(count));
     }
-    known(first).store(first, std::memory_order_relaxed);
-    known(last).store(last, std::memory_order_relaxed);
-    return true;
 }
 
 // Each file has a copy of a frame. Concurrent writers may miscount, which only changes the path.
@@ -155,44 +224,27 @@ bool FileWrites::count_frame() {
     return earlier < caches_.size() && has_one_frame_per_sync();
 }
 
-void FileWrites::note_sync() {
+Result<void> FileWrites::sync(Bytes mapped) {
+    Result<void> done = caches_.front()->syncs().status();
+    if (done) done = caches_.back()->syncs().status();
+    if (done && !mapped.empty()) {
+        const Target target = target_of(const_cast<std::byte*>(mapped.data()), mapped.size());
+        done = target.cache != nullptr ? target.cache->syncs().sync_pages(mapped, target.offset)
+                                       : sync_in_memory(mapped);
+    }
     if (const size_t frames = frames_since_sync_.exchange(0, std::memory_order_relaxed);
         frames != 0)
         had_one_frame_.store(frames <= caches_.size(), std::memory_order_relaxed);
-    for (std::atomic<uintptr_t>& known : writable_pages_) known.store(0, std::memory_order_relaxed);
+    if (!done) done.error().code = Errc::io;
+    return done;
 }
 
-Result<void> FileWrites::status() const {
-    return has_failed_.load() ? Result<void>(fail(failure_)) : Result<void>();
-}
-
-// A write would lengthen a file that another program has truncated, where a store raises SIGBUS.
-// The limit on file sizes holds for writes within a larger file too, but not for its mapping.
-FileWrites::Target FileWrites::target_of(const std::byte* to, uint64_t length) const {
-    for (PageCache* const cache : caches_) {
-        const auto offset = cache->offset_of(to);
-        if (!offset) continue;
-        // Unlike fstat, this does not make the kernel keep a finer timestamp for the next write.
-        const off_t file_bytes = ::lseek(cache->file().descriptor(), 0, SEEK_END);
-        const uint64_t end = *offset + length;
-        if (std::cmp_less_equal(end, file_bytes) && os::is_allowed_size(end))
-            return {cache, *offset};
-    }
-    return {};
-}
-
-void FileWrites::write(const Target& target, uint64_t at, Bytes bytes) {
-    const os::NoCancellation between_taking_and_publishing;
-    const os::File& file = target.cache->file();
-    if (os::write_within_limit(file.descriptor(), target.offset + at, bytes) < 0)
-        record_failure(os::failed_to("write", file.path()).value().message);
-}
-
-void FileWrites::record_failure(std::string message) {
-    std::call_once(first_failure_, [&] {
-        failure_ = {Errc::io, std::move(message), std::nullopt, std::nullopt};
-        has_failed_.store(true);
-    });
+Result<void> sync_in_memory(Bytes mapped) {
+    if (mapped.empty() || os::sync_mapping(mapped) == 0) return {};
+    const int number = errno;
+    return fail(
+        Errc::io,
+        os::system_error(number, "msync " + std::to_string(mapped.size()) + " bytes").message);
 }
 
 }  // namespace cinnabar::medium

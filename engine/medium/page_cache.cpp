@@ -11,8 +11,8 @@
 #include "base/system_page.hpp"
 #include "format/layout.hpp"
 #include "os/extents.hpp"
+#include "os/file_system.hpp"
 #include "os/stale_blocks.hpp"
-#include "os/thread.hpp"
 
 namespace cinnabar::medium {
 
@@ -45,16 +45,20 @@ bool dirty_unwritten_blocks(const os::File& file, std::byte* base, uint64_t offs
     return any;
 }
 
+bool has_own_blocks(const os::File& file) {
+    return !os::file_system_of(file.descriptor()).copies_on_write() &&
+           std::ranges::none_of(
+               os::extents_of(file, {0, file.size()}).value_or(std::vector<os::Extent>()),
+               &os::Extent::is_shared);
+}
+
 }  // namespace
 
 Result<void> write_reserved_blocks(const os::File& file, std::byte* base, uint64_t offset,
                                    uint64_t length) {
     if (!dirty_unwritten_blocks(file, base, offset, length)) return {};
     os::unmap_pages(base + offset, length);
-    return file.sync().map([&] {
-        ::posix_fadvise(file.descriptor(), static_cast<off_t>(offset), static_cast<off_t>(length),
-                        POSIX_FADV_DONTNEED);
-    });
+    return file.sync().map([&] { file.syncs()->drop_cache({offset, length}); });
 }
 
 bool PageCache::Unit::is_fresh() const {
@@ -64,6 +68,8 @@ bool PageCache::Unit::is_fresh() const {
 PageCache::PageCache(os::File file, std::span<std::byte> mapping, uint64_t segment_bytes)
     : first_mapping_(mapping),
       file_(std::move(file)),
+      syncs_(file_.syncs()),
+      overwrites_in_place_(has_own_blocks(file_)),
       segment_bytes_(segment_bytes),
       // On XFS, a direct write could share a folio with a segment that is in use.
       may_expose_stale_blocks_(os::may_expose_stale_blocks(file_, os::Overlay::ignored)) {
@@ -72,6 +78,7 @@ PageCache::PageCache(os::File file, std::span<std::byte> mapping, uint64_t segme
 
 void PageCache::grow(std::span<std::byte> mapping) {
     const std::lock_guard lock(mutex_);
+    const std::lock_guard no_look_ups(mappings_mutex_);
     std::erase_if(mappings_, [&](const auto& known) { return known.data() == mapping.data(); });
     mappings_.insert(mappings_.begin(), mapping);
     if (!units_.empty()) units_.back() = {};  // It may have become longer.
@@ -90,7 +97,7 @@ std::optional<uint64_t> PageCache::offset_of(const std::byte* at) const {
     const uint64_t offset =
         reinterpret_cast<uintptr_t>(at) - reinterpret_cast<uintptr_t>(first_mapping_.data());
     if (offset < first_mapping_.size()) return offset;
-    const std::lock_guard lock(mutex_);
+    const std::lock_guard lock(mappings_mutex_);
     const auto* const mapping = mapping_of(at);
     return mapping == nullptr ? std::nullopt : std::optional<uint64_t>(at - mapping->data());
 }
@@ -100,7 +107,7 @@ void PageCache::prepare(const std::byte* from, size_t length, Writes writes) {
     const auto* const mapping = mapping_of(from);
     if (mapping == nullptr) return;
     // Dirty folios cannot be dropped, and a file that was just copied has many.
-    if (!std::exchange(synced_, true)) (void)file_.sync();
+    if (!std::exchange(synced_, true)) (void)syncs_->sync();
     const auto begin = static_cast<uint64_t>(from - mapping->data());
     const auto needs_read = [&](uint64_t unit) {
         return writes != Writes::whole_pages || !try_clear(unit);
@@ -137,7 +144,7 @@ void PageCache::map(uint64_t unit, std::span<std::byte> mapping) {
     // sync_file_range, it passes through overlayfs.
     if (!std::exchange(units_[unit].has_written_blocks, true) &&
         dirty_unwritten_blocks(file_, mapping.data(), offset, bytes))
-        advise(offset, bytes, POSIX_FADV_DONTNEED);
+        syncs_->drop_cache({offset, bytes});
 }
 
 // The kernel drops only folios that lie wholly within the range that it is given, so the range
@@ -154,7 +161,7 @@ void PageCache::drop_large_folios(uint64_t unit) {
     while (may_share(end)) ++end;
     for (uint64_t other = first; other < end; ++other)
         if (units_[other].pages != Unit::Pages::mapped) unmap(other * kUnitBytes, kUnitBytes);
-    advise(first * kUnitBytes, (end - first) * kUnitBytes, POSIX_FADV_DONTNEED);
+    syncs_->drop_cache({first * kUnitBytes, (end - first) * kUnitBytes});
 }
 
 // Prepares for writes of whole pages, once for all units that may share a folio. Returns false if
@@ -181,7 +188,7 @@ void PageCache::request(uint64_t unit) {
     if (units_[unit].is_fresh()) return;
     drop_large_folios(unit);
     // Unlike a read or a fault, this advice allocates the smallest folios.
-    advise(unit * kUnitBytes, kUnitBytes, POSIX_FADV_WILLNEED);
+    read_ahead(unit * kUnitBytes, kUnitBytes);
     units_[unit].pages = Unit::Pages::requested;
     units_[unit].large_bytes = 0;
     units_[unit].since = Clock::now();
@@ -203,13 +210,14 @@ Result<void> PageCache::prepare_headers(const std::byte* segment) const {
         if (auto done = os::write_reserved_blocks_directly(file_, {offset, format::kPageBytes});
             !done)
             return done;
-    advise(offset, 1, POSIX_FADV_WILLNEED);
+    read_ahead(offset, 1);
     return {};
 }
 
 // Only pages that the write covers whole are dropped, so it need not read any.
 void PageCache::make_way(const std::byte* from, size_t length) {
-    const std::lock_guard lock(mutex_);
+    const std::unique_lock lock(mutex_, std::try_to_lock);
+    if (!lock) return;
     const auto* const mapping = mapping_of(from);
     if (mapping == nullptr) return;
     const auto begin = static_cast<uint64_t>(from - mapping->data());
@@ -228,7 +236,7 @@ void PageCache::make_way(const std::byte* from, size_t length) {
     const uint64_t last = whole_pages_of(end);
     if (first >= last) return;
     unmap(first, last - first);
-    advise(first, last - first, POSIX_FADV_DONTNEED);
+    syncs_->drop_cache({first, last - first});
     for (Unit& unit : touched) {
         unit.pages = Unit::Pages::unknown;
         unit.large_bytes = std::max(unit.large_bytes, static_cast<uint32_t>(covered_in(unit)));
@@ -238,21 +246,21 @@ void PageCache::make_way(const std::byte* from, size_t length) {
 // A force waits for what the device has been given before, so the steps are small.
 void PageCache::write_back(const std::byte* from, size_t length) const {
     constexpr uint64_t kStepBytes = uint64_t{256} << 10;
-    const os::NoCancellation during_an_append;
     const uint64_t offset = offset_of(from).value();
     for (uint64_t at = 0; at < length; at += kStepBytes)
-        file_.write_back({offset + at, std::min(kStepBytes, length - at)});
+        if (!syncs_->write_back({offset + at, std::min(kStepBytes, length - at)})) return;
 }
 
 void PageCache::unmap(uint64_t offset, uint64_t length) const {
+    const os::WritablePages::Exclusion no_stores(syncs_->writable_pages(), {offset, length});
     for (const std::span<std::byte> mapping : mappings_)
         if (offset < mapping.size())
             os::unmap_pages(mapping.data() + offset, std::min(length, mapping.size() - offset));
 }
 
-void PageCache::advise(uint64_t offset, uint64_t length, int advice) const {
+void PageCache::read_ahead(uint64_t offset, uint64_t length) const {
     ::posix_fadvise(file_.descriptor(), static_cast<off_t>(offset), static_cast<off_t>(length),
-                    advice);
+                    POSIX_FADV_WILLNEED);
 }
 
 }  // namespace cinnabar::medium

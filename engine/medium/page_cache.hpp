@@ -30,6 +30,7 @@
 #include <vector>
 
 #include "os/mapping.hpp"
+#include "os/sync_owner.hpp"
 
 namespace cinnabar::medium {
 
@@ -47,15 +48,16 @@ enum class Writes : uint8_t { partial_pages, partial_pages_by_calls, whole_pages
 
 class PageCache {
   public:
-    // `mapping` is a shared, writable mapping of the whole file. `file` must not share the
-    // mapping's open file description, so that its syncs do not consume the mapping's write-back
-    // errors. Both must be valid during each call.
+    // `mapping` is a shared, writable mapping of the whole file. Both are valid during each call.
     PageCache(os::File file, std::span<std::byte> mapping, uint64_t segment_bytes);
 
     const os::File& file() const { return file_; }
+    os::SyncOwner& syncs() const { return *syncs_; }
+    // Otherwise any fault of a store may need a new block, and fails when the disk is full.
+    bool overwrites_in_place() const { return overwrites_in_place_; }
     // The file has grown, and this mapping covers it now. The earlier ones remain valid.
     void grow(std::span<std::byte> mapping);
-    // Returns nothing for an address outside of the mappings.
+    // Returns nothing for an address outside of the mappings. It does not wait for the device.
     std::optional<uint64_t> offset_of(const std::byte* at) const;
 
     // Prepares a range of a mapping for small forces, and begins to read what follows it.
@@ -67,9 +69,9 @@ class PageCache {
     // Begins to read the page of a free segment's headers; a fault would read its neighbours too.
     // Stale bytes there would be corruption (os/stale_blocks.hpp). Errors: io, disk_full.
     Result<void> prepare_headers(const std::byte* segment) const;
-    // The caller is about to overwrite this range with a system call.
+    // The caller is about to overwrite this range with a system call. It does not wait either.
     void make_way(const std::byte* from, size_t length);
-    // As os::File::write_back. The next sync of the mapping reports a failure.
+    // As os::SyncOwner::write_back. The next sync reports a failure.
     void write_back(const std::byte* from, size_t length) const;
 
   private:
@@ -95,14 +97,19 @@ class PageCache {
     void map(uint64_t unit, std::span<std::byte> mapping);
     bool try_clear(uint64_t unit);
     void unmap(uint64_t offset, uint64_t length) const;
-    void advise(uint64_t offset, uint64_t length, int advice) const;
+    void read_ahead(uint64_t offset, uint64_t length) const;
 
     const Bytes first_mapping_;
     const os::File file_;
+    const std::shared_ptr<os::SyncOwner> syncs_;
+    const bool overwrites_in_place_;
     const uint64_t segment_bytes_;
     const bool may_expose_stale_blocks_;
     std::optional<os::LockedPages> locked_catalogue_;
-    mutable std::mutex mutex_;
+    // The holder of the first may wait for the device, so no lazy append waits for it. A change of
+    // mappings_ takes both.
+    std::mutex mutex_;
+    mutable SpinningMutex mappings_mutex_;
     std::vector<std::span<std::byte>> mappings_;  // The newest is the first.
     std::vector<Unit> units_;
     Clock::time_point last_prepared_for_calls_;

@@ -37,17 +37,19 @@ class PmemMedium {
 
     // Release order keeps the compiler from moving earlier stores of the line behind this one.
     void store8(Site, uint64_t* word, uint64_t value) {
-        if (files_ != nullptr && !can_store(word, sizeof value)) return;
+        if (files_ != nullptr) return store_in_file(*word, value);
         std::atomic_ref<uint64_t>(*word).store(value, std::memory_order_release);
     }
 
     void copy(Site, std::byte* to, const std::byte* from, size_t length) {
-        if (length != 0 && (files_ == nullptr || !write_to_file(to, {from, length})))
-            std::memcpy(to, from, length);
+        if (length == 0) return;
+        if (files_ != nullptr) return copy_to_file(to, {from, length});
+        std::memcpy(to, from, length);
     }
 
     void zero(Site, std::byte* to, size_t length) {
-        if (length != 0 && (files_ == nullptr || can_store(to, length))) std::memset(to, 0, length);
+        if (files_ != nullptr) return zero_in_file(to, length);
+        if (length != 0) std::memset(to, 0, length);
     }
 
     void store_frame(Site, std::byte* to, const FrameWords& header, std::span<const Bytes> parts,
@@ -94,8 +96,9 @@ class PmemMedium {
     }
 
   private:
-    bool can_store(const void* to, size_t length);
-    bool write_to_file(std::byte* to, Bytes from);
+    void store_in_file(uint64_t& word, uint64_t value);
+    void copy_to_file(std::byte* to, Bytes from);
+    void zero_in_file(std::byte* to, size_t length);
     void store_in_pages(std::byte* to, const FrameWords& header, std::span<const Bytes> parts,
                         uint32_t seed, StoreKind kind);
 

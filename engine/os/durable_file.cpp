@@ -6,6 +6,7 @@
 #include <tuple>
 
 #include "os/file_system.hpp"
+#include "os/sync_owner.hpp"
 
 namespace cinnabar::os {
 
@@ -93,7 +94,7 @@ bool rename_to_free_name(const path& from, const path& to) {
 }
 
 Result<void> rename_durably(const File& file, const path& to, bool replaces) {
-    if (::fsync(file.descriptor()) != 0) return failed_to("sync", to);
+    if (sync_with_metadata(file.descriptor()) != 0) return failed_to("sync", to);
     if (replaces ? ::rename(file.path().c_str(), to.c_str()) == 0
                  : rename_to_free_name(file.path(), to)) {
         auto synced = sync_directory(directory_of(to));
@@ -120,7 +121,7 @@ void give_to(const std::optional<Owner>& owner, const File& file) {
 // A file system that cannot sync a directory returns EINVAL.
 Result<void> sync_directory(const path& directory) {
     const Descriptor file = Descriptor::open(directory, O_RDONLY | O_DIRECTORY);
-    if (file.valid() && (::fsync(file.get()) == 0 || errno == EINVAL)) return {};
+    if (file.valid() && (sync_with_metadata(file.get()) == 0 || errno == EINVAL)) return {};
     return failed_to("sync the directory", directory);
 }
 

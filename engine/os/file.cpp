@@ -4,15 +4,13 @@
 #include <sys/random.h>
 #include <sys/resource.h>
 #include <sys/sysmacros.h>
-#include <sys/uio.h>
 
 #include <array>
 #include <atomic>
 #include <tuple>
 
-#include "base/system_page.hpp"
 #include "os/dax.hpp"
-#include "os/file_system.hpp"
+#include "os/sync_owner.hpp"
 #include "os/trial.hpp"
 
 namespace cinnabar::os {
@@ -84,7 +82,7 @@ ssize_t write_within_limit(int descriptor, uint64_t offset, Bytes bytes) {
 Result<File> File::open(const std::filesystem::path& path, int flags) {
     Descriptor opened = Descriptor::open(path, flags);
     if (!opened.valid()) return failed_to((flags & O_EXCL) != 0 ? "create" : "open", path);
-    File file(opened.get(), path);
+    File file(opened.get(), path, std::make_shared<SyncOwner>(opened.get(), path));
     file.owned_ = std::make_shared<Descriptor>(std::move(opened));
     return file;
 }
@@ -131,35 +129,16 @@ Result<void> File::write(uint64_t offset, Bytes bytes) const {
     return write_at(descriptor_, offset, bytes) < 0 ? failed_to("write", path_) : Result<void>();
 }
 
-// A write that is short, or that the system does not know, is repeated the ordinary way.
-Result<void> File::write_through(uint64_t offset, Bytes bytes) const {
-    if (!is_allowed_size(offset + bytes.size())) return failed_to("write", path_, EFBIG);
-    const iovec part{const_cast<std::byte*>(bytes.data()), bytes.size()};
-    const ssize_t count = TEMP_FAILURE_RETRY(
-        ::pwritev2(descriptor_, &part, 1, static_cast<off_t>(offset), RWF_DSYNC));
-    if (count == std::ssize(bytes)) return {};
-    if (count < 0 && errno != EOPNOTSUPP && errno != ENOSYS) return failed_to("write", path_);
-    return write(offset, bytes).and_then([this] { return sync(); });
+std::shared_ptr<SyncOwner> File::syncs() const {
+    return syncs_ ? syncs_ : std::make_shared<SyncOwner>(descriptor_, path_);
 }
 
 Result<void> File::sync() const {
-    return ::fdatasync(descriptor_) == 0 ? Result<void>() : failed_to("sync", path_);
+    return syncs()->sync();
 }
 
-// On overlayfs sync_file_range does nothing, but a mapping is one of the real file.
-void File::write_back(ByteRange range) const {
-    const auto begin = static_cast<off_t>(whole_pages_of(range.offset_bytes));
-    const uint64_t length = range.offset_bytes % system_page_bytes() + range.length_bytes;
-    if (file_system_of(descriptor_).name != "overlayfs") {
-        ::sync_file_range(
-            descriptor_, begin, static_cast<off_t>(length),
-            SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
-        return;
-    }
-    void* const pages = ::mmap(nullptr, length, PROT_NONE, MAP_SHARED, descriptor_, begin);
-    if (pages == MAP_FAILED) return;
-    ::msync(pages, length, MS_SYNC);
-    ::munmap(pages, length);
+Result<void> File::write_through(uint64_t offset, Bytes bytes) const {
+    return syncs()->write_through(offset, bytes);
 }
 
 Result<void> File::resize(uint64_t bytes) const {

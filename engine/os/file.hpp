@@ -50,13 +50,16 @@ ssize_t write_at(int descriptor, uint64_t offset, Bytes bytes);
 // The same for a caller that has just asked is_allowed_size().
 ssize_t write_within_limit(int descriptor, uint64_t offset, Bytes bytes);
 
-// Copies share the descriptor. Any thread may use them.
+class SyncOwner;
+
+// Copies share the descriptor and the owner of its syncs. Any thread may use them.
 class File {
   public:
     File() = default;
-    // The descriptor stays the caller's.
-    File(int descriptor, std::filesystem::path path)
-        : descriptor_(descriptor), path_(std::move(path)) {}
+    // The descriptor stays the caller's. Without `syncs`, one thread at a time syncs the file, and
+    // gives it up at the first error.
+    File(int descriptor, std::filesystem::path path, std::shared_ptr<SyncOwner> syncs = nullptr)
+        : descriptor_(descriptor), path_(std::move(path)), syncs_(std::move(syncs)) {}
     // By default it opens for reading, and does not wait for the writer of a FIFO.
     static Result<File> open(const std::filesystem::path& path, int flags = O_RDONLY | O_NONBLOCK);
     // For a caller that needs no reason: if the file cannot be opened, every read fails.
@@ -86,12 +89,9 @@ class File {
     }
 
     Result<void> write(uint64_t offset, Bytes bytes) const;
+    std::shared_ptr<SyncOwner> syncs() const;
+    // These two are those of SyncOwner.
     Result<void> sync() const;
-    // Writes the dirty pages of a range to the device, and waits for that. They are not durable
-    // yet. It may consume this descriptor's write-back error, and no other's.
-    void write_back(ByteRange range) const;
-    // Makes these bytes durable, and does not wait for the rest of the file as write_durably does.
-    // Like a sync, it reports any write-back error of the file that this descriptor has not seen.
     Result<void> write_through(uint64_t offset, Bytes bytes) const;
     template <class T>
     Result<void> write_durably(uint64_t offset, const T& value) const {
@@ -105,6 +105,7 @@ class File {
     std::shared_ptr<Descriptor> owned_;
     int descriptor_ = -1;
     std::filesystem::path path_;
+    std::shared_ptr<SyncOwner> syncs_;
 };
 
 std::optional<struct stat> status_of(const std::filesystem::path& path);

@@ -37,6 +37,7 @@ constexpr KnownFileSystem kFileSystems[] = {
     {0x6B414653, "afs", false, Flock::advisory_range},
     {0x65735546, "fuse", false},
     {0x2FC12FC1, "zfs", false},
+    {0xCA451A4E, "bcachefs", false},
     {MSDOS_SUPER_MAGIC, "vfat", false},
     {HUGETLBFS_MAGIC, "hugetlbfs", false},
     {0xFF534D42, "cifs", false, Flock::mandatory_range},

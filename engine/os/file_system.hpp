@@ -24,6 +24,8 @@ struct FileSystem {
     // CINNABAR_TEST_AS_DISK=1 in the environment this is always false, so that a test runs the code
     // for disks on any file system.
     bool is_in_memory() const;
+    // It takes a new block for each overwrite.
+    bool copies_on_write() const { return name == "btrfs" || name == "zfs" || name == "bcachefs"; }
 };
 FileSystem file_system_of(int descriptor);
 

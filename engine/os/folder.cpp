@@ -11,6 +11,7 @@
 
 #include "os/error.hpp"
 #include "os/file.hpp"
+#include "os/sync_owner.hpp"
 #include "os/thread.hpp"
 
 namespace cinnabar::os {
@@ -43,7 +44,7 @@ OpenFile OpenFile::at_path(const std::string& path, int flags) {
 }
 
 void OpenFile::sync() const {
-    checked(::fsync(descriptor()), "sync", path_);
+    checked(sync_with_metadata(descriptor()), "sync", path_);
 }
 
 std::optional<struct statx> OpenFile::status(const std::string& name) const {

@@ -11,6 +11,7 @@
 #include "base/system_page.hpp"
 #include "os/extents.hpp"
 #include "os/file_system.hpp"
+#include "os/sync_owner.hpp"
 #include "os/trial.hpp"
 
 namespace cinnabar::os {
@@ -49,10 +50,8 @@ class Reload {
         : file_(file), file_bytes_(file.size()), page_bytes_(system_page_bytes()) {}
 
     Result<void> run() {
-        // The first error may be an old one.
-        if (!file_.sync())
-            if (auto synced = file_.sync(); !synced) return synced;
-        ::posix_fadvise(file_.descriptor(), 0, 0, POSIX_FADV_DONTNEED);
+        if (auto synced = file_.syncs()->sync_past_old_errors(); !synced) return synced;
+        file_.syncs()->drop_cache({});
         extents_ = extents_of(file_, {0, file_bytes_}).value_or(std::vector<Extent>());
         if (auto done = zero_lost_blocks(); !done) return done;
         if (auto done = settle_cached_pages(); !done) return done;

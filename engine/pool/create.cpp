@@ -6,6 +6,7 @@
 #include "medium/page_cache.hpp"
 #include "medium/persist.hpp"
 #include "os/dax.hpp"
+#include "os/sync_owner.hpp"
 #include "pool/catalogue/superblock.hpp"
 #include "pool/file/device.hpp"
 #include "pool/file/place.hpp"
@@ -95,7 +96,7 @@ Result<void> write_file(const std::filesystem::path& temporary, const std::files
     notice.reset();
     if (!catalogue) return fail(catalogue.error());
 
-    const os::File file(opened.get(), path);
+    const os::File file(opened.get(), path, std::make_shared<os::SyncOwner>(opened.get(), path));
     const auto mapping = os::Mapping::map(file, os::Mapping::Access::write, bytes);
     if (!mapping) return fail(mapping.error());
     std::byte* const base = (*mapping)->base();

@@ -99,10 +99,9 @@ bool Pool::Impl::is_durable_in_pages() const {
     return !read_only && growth && medium.domain == Domain::page && !file_lock->is_mandatory();
 }
 
-// It fails if any write-back has failed since the open, whichever thread was told of that.
 Result<void> Pool::Impl::sync_files() const {
     if (!is_durable_in_pages()) return {};
-    return file_lock->locked_file().sync().and_then(
+    return file_lock->file().sync().and_then(
         [this] { return mirror ? mirror->sync() : Result<void>(); });
 }
 
@@ -128,7 +127,7 @@ Result<void> Pool::Impl::close() {
         return done;
     }
     auto closed = mapping->close();
-    if (closed && is_clean) closed = set_clean_mark(released_last->locked_file());
+    if (closed && is_clean) closed = set_clean_mark(released_last->file());
     return done ? closed : done;
 }
 
@@ -374,8 +373,8 @@ Result<Pool> Pool::open(const std::filesystem::path& named, const OpenOptions& o
     }
     impl->medium = medium_of(slower, options.emulate, options.modelled);
     Pool pool(std::move(impl));
-    pool.impl_->growth.emplace(os::File(pool.descriptor(), path), pool.impl_->pool->mapped_file(),
-                               probed->domain, Bytes(pool.space().base, probed->file_bytes));
+    pool.impl_->growth.emplace(pool.file_for_io(), pool.impl_->pool->mapped_file(), probed->domain,
+                               Bytes(pool.space().base, probed->file_bytes));
     return pool;
 }
 
@@ -446,6 +445,9 @@ os::File Pool::file() const {
 }
 int Pool::descriptor() const {
     return impl_->file_lock && !impl_->file_lock->is_mandatory() ? file().descriptor() : -1;
+}
+os::File Pool::file_for_io() const {
+    return {descriptor(), impl_->path, file().syncs()};
 }
 const Mirror* Pool::mirror() const {
     return impl_->mirror.get();

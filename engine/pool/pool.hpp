@@ -117,7 +117,8 @@ class Pool {
     // The pool owns it. It is -1 in a child after fork, and on SMB, where libpmemobj's lock allows
     // IO through the mapping only.
     int descriptor() const;
-    os::File file() const;  // For its status, on any file system.
+    os::File file_for_io() const;  // It has that descriptor.
+    os::File file() const;         // For its status, on any file system.
 
     // Null if no mirror is in use.
     const Mirror* mirror() const;

@@ -37,11 +37,12 @@ ONLY_IN = (
      "libpmemobj's private layout is known to engine/pool/pmemobj alone"),
     (r"\b(format::look|next_valid|skip_valid_records)\s*\(", ("engine/format", "tests"),
      "frames are read through format/frame_cursor.hpp"),
-    (r"\b(msync|fsync|fdatasync)\s*\(",
-     ("engine/medium", "engine/os", "engine/crashkit/crash", "bench", "tests", "tools",
-      "bindings/examples/file_server_upgrade.hpp", "bindings/pmemlog/byte_log.cpp",
-      "bindings/pmemlog/prepared_file.cpp"),
-     "pages are written back by engine/medium and engine/os; the interposer has its own msync"),
+    # The crash tester interposes these calls, and the examples are programs of their own.
+    (r"\b(pmem_msync|msync|fsync|fdatasync|syncfs|sync_file_range)\s*\("
+     r"|\b(RWF_D?SYNC|O_D?SYNC|POSIX_FADV_DONTNEED)\b",
+     ("engine/os/sync_owner.cpp", "engine/crashkit", "bench", "tests", "tools/cli/preload",
+      "bindings/examples"),
+     "a file's syncs and write-backs belong to its os::SyncOwner, which remembers an error"),
     # The crash tester runs the program's processes, and interposes these calls in them.
     (r"(?<![\w>])::(open|openat|creat|v?fork|_Fork)\s*\(|\b(fopen|ofstream|fstream(?!>))\b",
      ("engine/os", "engine/crashkit", "engine/verify", "bindings/examples", "bench", "tests",

@@ -73,7 +73,7 @@ class Tidy(unittest.TestCase):
             ("std::thread a{f};", "engine/os"), ("std::vector<std::thread> a;", "engine/os"),
             ("std::async(f);", "engine/os"), ("pthread_create(a, 0, f, 0);", "engine/os"),
             ("error.message.find(a);", "tests"),
-            ("msync(a, 1, 2);", "engine/os"), ("memset(a, 0, 1);", "engine/format"),
+            ("msync(a, 1, 2);", "engine/crashkit"), ("memset(a, 0, 1);", "engine/format"),
             ("std::memcpy(to, a, 1);", "engine/crashkit/sim"), ("std::cout << 1;", "tools"),
             ("#include <libpmem.h>", "engine/medium"),
             ("#include <libpmemobj++/pool.hpp>", "engine/pool/pmemobj"))

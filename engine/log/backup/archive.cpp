@@ -221,10 +221,10 @@ Result<void> Archive::write_into(const char* name, std::optional<uint64_t> offse
     const fs::path path = folder_ / name;
     if (std::error_code ignored; !fs::exists(path, ignored))
         if (auto made = write_file(path, {}); !made) return fail(std::move(made.error()));
-    return os::File::open(path,
-                          O_WRONLY | O_NONBLOCK | O_NOFOLLOW | (offset ? 0 : O_APPEND | O_DSYNC))
-        .and_then(
-            [&](const os::File& file) { return file.write(offset.value_or(file.size()), bytes); });
+    return os::File::open(path, O_WRONLY | O_NONBLOCK | O_NOFOLLOW | (offset ? 0 : O_APPEND))
+        .and_then([&](const os::File& file) {
+            return offset ? file.write(*offset, bytes) : file.write_through(file.size(), bytes);
+        });
 }
 
 // The newline comes first, so that a line that a crash has torn does not spoil the next. The write

@@ -32,6 +32,7 @@
 #include "base/shared_word.hpp"
 #include "format/layout.hpp"
 #include "log/write/announcer.hpp"
+#include "medium/file_writes.hpp"
 #include "seam/world.hpp"
 
 namespace cinnabar::log {
@@ -90,20 +91,21 @@ class Frontiers {
         wake_waiters();
     }
 
-    // From now on each raise is stored in `word` too.
-    void share_with(uint64_t& word) {
+    // From now on each raise is stored in `word` too. `files` is null unless it is on a disk.
+    void share_with(uint64_t& word, medium::FileWrites* files) {
+        CNB_CHECK(locked_ || files == nullptr);
         shared_ = &word;
-        store_shared(word, durable());
+        files_ = files;
     }
 
     // Tells readers in other processes that everything below `to` is durable.
     void share(uint64_t to) {
-        if (shared_ != nullptr) locked_ ? raise_shared(*shared_, to) : store_shared(*shared_, to);
+        if (shared_ != nullptr) locked_ ? raise_word(to) : store_shared(*shared_, to);
     }
 
     // The same from any thread, for the frontier as it is.
     void share_durable() {
-        if (shared_ != nullptr) raise_shared(*shared_, std::min(durable(), published()));
+        if (shared_ != nullptr) raise_word(std::min(durable(), published()));
     }
 
     // Returns true once `reached()` holds, false when the time is over. About two forces of
@@ -270,9 +272,14 @@ class Frontiers {
         return done;
     }
 
+    void raise_word(uint64_t to) {
+        files_ != nullptr ? files_->raise_word(*shared_, to) : raise_shared(*shared_, to);
+    }
+
     const bool many_;
     const bool locked_;
     uint64_t* shared_ = nullptr;
+    medium::FileWrites* files_ = nullptr;
     // One line, for many writers pass it from core to core: who takes space looks at both frontiers
     // too, and who moves one moves the other.
     alignas(128) std::atomic<uint64_t> tail_{0};

@@ -16,12 +16,12 @@ PagePreparer::PagePreparer(const pool::Pool& pool)
     };
     const size_t bytes = whole_pages_of(pool.file_bytes());
     if (is_disk(pool.medium().file_system))
-        writes_.add(cache_.emplace(os::File(pool.descriptor(), pool.file().path()),
-                                   std::span(space_->base, bytes), space_->segment_bytes));
+        writes_.add(cache_.emplace(pool.file_for_io(), std::span(space_->base, bytes),
+                                   space_->segment_bytes));
     if (const pool::Mirror* mirror = pool.mirror();
         mirror != nullptr && is_disk(mirror->probed().file_system))
-        writes_.add(mirror_cache_.emplace(os::File(mirror->descriptor(), mirror->path()),
-                                          std::span(space_->mirror, bytes), space_->segment_bytes));
+        writes_.add(mirror_cache_.emplace(mirror->file(), std::span(space_->mirror, bytes),
+                                          space_->segment_bytes));
 }
 
 void PagePreparer::prepare(const std::byte* from, size_t length, medium::Writes writes) {

@@ -239,6 +239,7 @@ class RunWriter {
     Result<Place> place(uint64_t lines) {
         while (lines > room()) {
             buffer_.flush();
+            frames_.pages().write_behind({frames_.durable(), run_.end}, &run_.segments);
             const uint32_t total = stream_.segments.total();
             auto crossed = cross();
             if (!crossed && (crossed.error().code != Errc::full || !stream_.host.grow(total, 1)))
@@ -284,8 +285,6 @@ class RunWriter {
         const StoreKind kind = stream_.is_page_domain ? StoreKind::cached : StoreKind::non_temporal;
         return place(lines_for(frame.payload_bytes)).map([&](const Place& taken) {
             buffer_.store(taken, frame, parts, kind);
-            frames_.pages().write_behind({frames_.durable(), buffer_.stored_below(taken.end())},
-                                         &run_.segments);
             return Lsn{taken.lsn};
         });
     }

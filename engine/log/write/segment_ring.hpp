@@ -7,7 +7,6 @@
 #include <bit>
 #include <deque>
 
-#include "base/shared_word.hpp"
 #include "log/write/stream_context.hpp"
 
 namespace cinnabar::log {
@@ -71,7 +70,7 @@ class SegmentRing {
         place.seed = segment.seed;
         place.pins = 0;
         ++next_;
-        if (stream_.options.has_outside_readers) store_shared(line_.next_ordinal, next_);
+        if (stream_.options.has_outside_readers) stream_.announce(line_.next_ordinal, next_);
     }
 
     void pin(uint64_t ordinal) {

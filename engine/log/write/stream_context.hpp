@@ -3,11 +3,12 @@
 #pragma once
 
 #include "base/fork_guard.hpp"
+#include "base/shared_word.hpp"
 #include "base/thread_slot.hpp"
 #include "log/read/resolve_stream.hpp"
 #include "log/space/segment_pool.hpp"
 #include "log/write/writable_stream.hpp"
-#include "medium/page_cache.hpp"
+#include "medium/file_writes.hpp"
 
 namespace cinnabar::log {
 
@@ -18,8 +19,7 @@ struct WriteOptions {
     std::function<void(const std::byte*, size_t, medium::Writes)> prepare_pages;
     // As PageCache::write_back. May be empty.
     std::function<void(const std::byte*, size_t)> write_back;
-    // It is set once a write to a file has failed (medium/file_writes.hpp). May be null.
-    const std::atomic<bool>* has_failed_write = nullptr;
+    medium::FileWrites* file_writes = nullptr;  // It is null unless a file is on a disk.
     // Has the forcer run a round. Errors: as Forcer::wake.
     std::function<Result<void>()> wake_forcer;
     bool has_timed_forces = false;  // The forcer also serves lazy records, on any medium.
@@ -49,7 +49,7 @@ class StreamContext {
     const bool has_many_writers;
     const bool has_reserve;  // The pool reserves segments for the stream's restart.
     const bool is_page_domain = medium.domain() == Domain::page;
-    const bool is_on_disk = options.has_failed_write != nullptr;
+    const bool is_on_disk = options.file_writes != nullptr;
     const uint64_t span = medium.space().span();
     const uint64_t record_bytes_max = format::payload_bytes_max(medium.space().segment_bytes);
     const uint64_t frame_bytes_max = format::frame_bytes_max(medium.space().segment_bytes);
@@ -62,8 +62,10 @@ class StreamContext {
     bool is_alive() const { return alive_.load(std::memory_order_relaxed) == run_; }
     // Whether nothing more will become durable.
     bool has_ended() const { return closed_.load(std::memory_order_acquire) || medium.failed(); }
-    bool has_failed_write() const {
-        return options.has_failed_write != nullptr && options.has_failed_write->load();
+    bool has_failed_write() const { return is_on_disk && options.file_writes->has_failed(); }
+    // Stores a word of the catalogue for readers in other processes. It need not be durable.
+    void announce(uint64_t& word, uint64_t value) const {
+        is_on_disk ? options.file_writes->store_word(word, value) : store_shared(word, value);
     }
     void close() { closed_.store(true, std::memory_order_release); }
 

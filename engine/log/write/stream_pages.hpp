@@ -4,9 +4,10 @@
 // The pages after the tail are prepared for small forces (medium/page_cache.hpp).
 //
 // The pages before the tail are written behind. All streams of a pool share its syncs, so a sync
-// that had to write a long backlog would hold up the forces of the others. The writer of a backlog
-// therefore writes it to the device as it goes, outside of group commit. A stream that is alone
-// in use does not, since one long sync takes less time.
+// that had to write a long backlog would hold up the forces of the others. So a backlog is
+// written to the device outside of group commit, by a caller that has to wait for the device in
+// any case: before a force, and before a new segment. A stream that is alone in use does not do
+// that, since one long sync takes less time.
 #pragma once
 
 #include <deque>
@@ -93,7 +94,7 @@ class StreamPages {
     }
 
   private:
-    static constexpr uint64_t kBacklogBytesMax = uint64_t{1} << 20;
+    static constexpr uint64_t kBacklogBytesMax = uint64_t{512} << 10;
     // Whole pages are written for so long after a frame that fills one.
     static constexpr uint64_t kWholePagesBytes = uint64_t{32} << 10;
 

@@ -79,6 +79,7 @@ class Tail {
                 if (draw.reserved != nullptr) taken.reserved_bytes = draw.bytes();
                 break;
             }
+            if (draw.lines > lines_left(tail)) frames_.write_behind();
             const uint32_t total = stream_.segments.total();
             const auto stepped = step_locked(draw, taken.place);
             if (!stepped) return fail(stepped.error());

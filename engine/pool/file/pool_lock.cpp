@@ -10,6 +10,7 @@
 #include "os/dax.hpp"
 #include "os/file_system.hpp"
 #include "os/reload.hpp"
+#include "os/sync_owner.hpp"
 #include "pool/file/place.hpp"
 
 namespace cinnabar::pool {
@@ -131,6 +132,8 @@ Result<void> PoolLock::try_lock(const std::filesystem::path& path, Access access
     mandatory_ = place.flock == os::Flock::mandatory_range;
     file_ = mandatory_ ? lock_.duplicate() : open_pool_file(path, access);
     if (!file_.valid()) return os::failed_to("open", path);
+    syncs_ = std::make_shared<os::SyncOwner>(lock_.get(), path);
+    if (!mandatory_) syncs_->write_back_through(file_.get());
     if (!is_at(path))
         return fail(Errc::io, name + " was replaced while it was being opened; try again");
     return {};
@@ -147,7 +150,8 @@ Result<os::File> PoolLock::open_for_mapping() {
     const os::ForkBarrier barrier;
     mapped_ = Descriptor::open(path_, O_RDWR | O_NONBLOCK);
     if (!mapped_.valid()) return os::failed_to("open", path_);
-    os::File opened(mapped_.get(), path_);
+    syncs_->note_separate_mappings();
+    os::File opened(mapped_.get(), path_, syncs_);
     if (os::is_same_file(opened.status(), file().status())) return opened;
     return fail(Errc::io, quoted(path_) + " was replaced while it was being opened; try again");
 }
@@ -156,10 +160,7 @@ Result<os::File> PoolLock::open_for_mapping() {
 Result<void> PoolLock::reload() const {
     if (os::dax_device_of(file().status()) || medium::find_domain(file_.get()) != Domain::page)
         return {};
-    return os::reload_from_device(file()).and_then([this] {
-        const bool has_seen_all = locked_file().sync().has_value();
-        return has_seen_all ? Result<void>() : locked_file().sync();
-    });
+    return os::reload_from_device(file());
 }
 
 void PoolLock::admit_readers() {

@@ -7,10 +7,8 @@
 //
 // A child of fork() keeps neither part (fork_cleanup.hpp).
 //
-// Linux reports a write-back error once to each open file description of the file. So each party
-// that acknowledges anything has a description of its own, and sees every error whatever the others
-// do: group commit has open_for_mapping(), and table changes and close have locked_file(). All
-// other IO uses file(). FAULT_MODEL.md lists the users.
+// The lock also has the one owner of the file's syncs (os/sync_owner.hpp). Forces, write-backs and
+// all other syncs have an open file description each, so that they do not wait for each other.
 #pragma once
 
 #include <algorithm>
@@ -66,10 +64,8 @@ class PoolLock {
 
     // The locked file, for IO and mappings, which do not prolong the lock. Its descriptor is -1 in
     // a child of fork().
-    os::File file() const { return {file_.get(), path_}; }
+    os::File file() const { return {file_.get(), path_, syncs_}; }
 
-    // The descriptor that holds the lock. It must not be mapped.
-    os::File locked_file() const { return {lock_.get(), path_}; }
     // Opens the file once more for writing, until this object goes. Errors: io, no_resource.
     Result<os::File> open_for_mapping();
 
@@ -108,6 +104,7 @@ class PoolLock {
     os::Descriptor lock_{-1};
     os::Descriptor file_{-1};
     os::Descriptor mapped_{-1};
+    std::shared_ptr<os::SyncOwner> syncs_;
     bool mandatory_ = false;
     bool met_inspector_ = false;
     void* mapping_ = nullptr;

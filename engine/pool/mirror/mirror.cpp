@@ -102,7 +102,7 @@ Result<void> Mirror::follow(const Probed& of_pool, Space& space) {
 }
 
 Result<void> Mirror::write(uint64_t offset, Bytes bytes) {
-    auto done = lock_->locked_file().write_through(offset, bytes);
+    auto done = file_.write_through(offset, bytes);
     if (!done) has_failed_ = true;
     return done;
 }

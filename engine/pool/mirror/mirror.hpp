@@ -27,14 +27,13 @@ class Mirror {
     const std::filesystem::path& path() const { return file_.path(); }
     // These two hold after follow().
     const Probed& probed() const { return probed_; }
-    // It does not share the open file description of any mapping.
-    int descriptor() const { return file_.descriptor(); }
+    const os::File& file() const { return file_; }
     const std::vector<Difference>& repaired() const { return repaired_; }
 
     // Stores bytes of the catalogue, durably. After a failure check_content() fails. Errors: io.
     Result<void> write(uint64_t offset, Bytes bytes);
     // Errors: io, disk_full (a write-back has failed since the open).
-    Result<void> sync() const { return lock_->locked_file().sync(); }
+    Result<void> sync() const { return file_.sync(); }
     // Replaces the pages of a range that only one of the files can read. Errors: io.
     Result<void> replace_unreadable(const Space& space, ByteRange range) const;
 

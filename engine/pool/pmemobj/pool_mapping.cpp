@@ -63,7 +63,7 @@ PoolMapping::PoolMapping(PoolLock& lock, const Probed& probed, bool read_only)
       can_sync_fail_(probed.can_sync_fail),
       mapped_file_(lock.file()) {
     if (can_sync_fail_ && !lock.is_mandatory() && !probed.lacks_dax_option)
-        copy_ = WorkingCopy::make(lock.locked_file(), probed.catalogue_offset);
+        copy_ = WorkingCopy::make(lock.file(), probed.catalogue_offset);
 }
 
 Result<std::unique_ptr<PoolMapping>> PoolMapping::open(PoolLock& lock, const Probed& probed,
@@ -104,7 +104,7 @@ Result<void> PoolMapping::map_for_log() {
     own_ = std::move(*mapping);
     if (copy_) return {};
     // A device that rejects this write would make libpmemobj abort.
-    return clear_clean_mark(lock_.locked_file());
+    return clear_clean_mark(lock_.file());
 }
 
 Result<void> PoolMapping::open_pmemobj(const OpenOptions& options) {
@@ -165,7 +165,7 @@ std::unique_ptr<os::AbortNotice> PoolMapping::notice() const {
 }
 
 Result<void> PoolMapping::store(uint64_t offset, Bytes value) {
-    if (copy_) return lock_.locked_file().write_through(offset, value);
+    if (copy_) return lock_.file().write_through(offset, value);
     const auto last_words = notice();
     pmemobj_.memcpy_persist(pmemobj_base() + offset, value.data(), value.size());
     return {};

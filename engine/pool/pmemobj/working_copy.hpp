@@ -26,8 +26,7 @@ namespace cinnabar::pool {
 
 class WorkingCopy {
   public:
-    // `pool` has passed the probe, and no other object syncs through its descriptor. Returns
-    // nothing if os::File::in_memory does.
+    // `pool` has passed the probe. Returns nothing if os::File::in_memory does.
     static std::optional<WorkingCopy> make(os::File pool, uint64_t catalogue_offset);
 
     // Checks the lanes, and fills the copy from the file. libpmemobj then opens path().

@@ -11,6 +11,7 @@
 #include <map>
 #include <set>
 
+#include "os/sync_owner.hpp"
 #include "services/state/state_format.hpp"
 
 namespace cinnabar::services {
@@ -226,7 +227,7 @@ class Applier {
         if ((step.number & S_IRUSR) != 0)
             parent->open(name, O_RDONLY).sync();
         else
-            os::checked(::syncfs(folder_.descriptor()), "sync", shown);
+            os::checked(os::sync_file_system(folder_.descriptor()), "sync", shown);
     }
 
     // A rename is certain to be durable when both of its directories have been synced.

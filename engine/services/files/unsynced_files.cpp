@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <atomic>
 
+#include "os/sync_owner.hpp"
+
 namespace cinnabar::services {
 
 namespace {
@@ -43,8 +45,7 @@ void UnsyncedFiles::sync() {
     for (auto& [number, file] : files_) files.push_back(std::move(file));
     unsynced_in_process -= std::exchange(files_, {}).size();
     // Starting all write-backs first lets the syncs share one commit of the journal.
-    for (const os::OpenFile& file : files)
-        ::sync_file_range(file.descriptor(), 0, 0, SYNC_FILE_RANGE_WRITE);
+    for (const os::OpenFile& file : files) os::start_write_back(file.descriptor());
     state_ = caught([&] { os::sync_all(files); });
     if (!state_) throw Error(state_.error());
 }

@@ -11,7 +11,6 @@
 #include <atomic>
 #include <cerrno>
 #include <cstdio>
-#include <mutex>
 #include <tuple>
 
 #include "base/system_page.hpp"
@@ -118,22 +117,6 @@ void create_region_file(const RegionOptions& region) {
 
 }  // namespace
 
-template <class Sync>
-void OverlappingSyncs::run(const os::OpenFile& file, const Sync& sync) {
-    std::shared_lock running(running_);
-    try {
-        sync();
-    } catch (...) {
-        has_failed_ = true;
-        throw;
-    }
-    running.unlock();
-    const std::lock_guard await_others(running_);
-    if (has_failed_)
-        throw_error(Errc::io, "another thread's sync of the region " + in_quotes(file.path()) +
-                                  " has failed: repair the device, and open the node again");
-}
-
 void Regions::Unmap::operator()(char* address) const {
     ::munmap(address, bytes);
 }
@@ -166,7 +149,7 @@ void Regions::File::reload_unless_closed() const {
     std::array<char, 64> mark = {};
     ::fgetxattr(file.descriptor(), kClosedAttribute, mark.data(), mark.size() - 1);
     if (::fremovexattr(file.descriptor(), kClosedAttribute) != 0 || mark.data() != closed_mark())
-        value_of(os::reload_from_device({file.descriptor(), file.path()}));
+        value_of(os::reload_from_device({file.descriptor(), file.path(), syncs}));
 }
 
 // Recovery stores only the changed bytes of a page, and relies on the others.
@@ -201,17 +184,17 @@ void Regions::File::grow() const {
     os::checked(::ftruncate(file.descriptor(), static_cast<off_t>(file_bytes_for(stated_bytes))),
                 "resize", file.path());
     write_object(file, kNoteOffset, TrailerNote{found.progress, 0});
-    file.sync();
+    sync();
     write_object(file, offset_of_trailer_end(found_bytes), TrailerEnd{});
-    file.sync();
+    sync();
     write_object(file, kBytesOffset, stated_bytes);
 }
 
 // This is step 5. The first sync also covers step 4 of a process that was killed.
 void Regions::File::write_trailer() const {
-    file.sync();
+    sync();
     write_object(file, offset_of_trailer_end(stated_bytes), TrailerEnd{listing.id, found.progress});
-    file.sync();
+    sync();
     write_object(file, kNoteOffset, TrailerNote{found.progress, 1});
 }
 
@@ -219,7 +202,9 @@ void Regions::File::flush(const void* first, size_t bytes) const {
     if (is_persistent_memory)
         ::pmem_flush(first, bytes);
     else
-        syncs->run(file, [&] { os::checked(::pmem_msync(first, bytes), "sync", file.path()); });
+        value_of(syncs->sync_pages(
+            {static_cast<const std::byte*>(first), bytes},
+            static_cast<uint64_t>(static_cast<const char*>(first) - shared.get())));
 }
 
 Regions::Regions(const MemoryOptions& options, std::optional<std::string_view> checkpoint)
@@ -268,7 +253,7 @@ void Regions::mark_closed() const noexcept {
     for (const File& opened : files_)
         std::ignore = caught([&] {
             if (!opened.has_device) return;
-            opened.file.sync();
+            opened.sync();
             const std::string mark = opened.closed_mark();
             ::fsetxattr(opened.file.descriptor(), kClosedAttribute, mark.data(), mark.size(), 0);
         });
@@ -280,7 +265,7 @@ void Regions::extend_files() const {
         for (const File& opened : files_)
             if (opened.must_extend()) {
                 allocate(opened.file, opened.stated_bytes, opened.file.path());
-                opened.file.sync();
+                opened.sync();
             }
     } catch (...) {
         for (const File& opened : files_)
@@ -509,7 +494,7 @@ std::string Regions::sync(const Progress& progress) {
         opened.file.write(offset_of_run(opened.next_generation()), run);
         opened.file.write(
             0, region_header(opened.listing.id, opened.view.size(), opened.next_generation()));
-        opened.syncs->run(opened.file, [&] { opened.file.sync(); });
+        opened.sync();
         put_number(state, opened.listing.id);
         put_number(state, opened.next_generation());
     }

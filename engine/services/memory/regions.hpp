@@ -36,7 +36,6 @@
 #include <algorithm>
 #include <atomic>
 #include <optional>
-#include <shared_mutex>
 #include <span>
 #include <string>
 #include <string_view>
@@ -45,6 +44,7 @@
 
 #include "cinnabar/memory.hpp"
 #include "os/file_lock.hpp"
+#include "os/sync_owner.hpp"
 
 namespace cinnabar::services {
 
@@ -67,19 +67,6 @@ struct Progress {
 struct TrailerNote {
     Progress progress;         // The file has reached at least this.
     uint64_t has_trailer = 0;  // If it is 1, the trailer is where the size says, and has the id.
-};
-
-// Linux reports a failed write-back to only one of the threads that sync through a descriptor or
-// its mappings. So a sync counts only when all that overlapped it have succeeded too.
-class OverlappingSyncs {
-  public:
-    // `sync` throws if it fails. All later calls then fail too.
-    template <class Sync>
-    void run(const os::OpenFile& file, const Sync& sync);
-
-  private:
-    std::shared_mutex running_;
-    std::atomic<bool> has_failed_ = false;
 };
 
 class Regions {
@@ -155,7 +142,8 @@ class Regions {
         uint64_t stated_bytes = 0;
         bool is_persistent_memory = false;
         bool has_device = true;  // It is false on tmpfs.
-        std::unique_ptr<OverlappingSyncs> syncs = std::make_unique<OverlappingSyncs>();
+        std::shared_ptr<os::SyncOwner> syncs =
+            std::make_shared<os::SyncOwner>(file.descriptor(), file.path());
         Mapping shared = {nullptr, {}}, copy = {nullptr, {}};
         std::span<char> view = {};  // It is empty until accept().
 
@@ -167,6 +155,7 @@ class Regions {
         void reload_unless_closed() const;
         void prevent_stale_blocks() const;
         void populate(std::span<char> range, int advice) const;
+        void sync() const { value_of(syncs->sync()); }
         void read_trailer();
         void grow() const;
         void write_trailer() const;

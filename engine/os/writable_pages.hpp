@@ -1,0 +1,68 @@
+// Decides whether a store through a shared mapping of a file is safe.
+//
+// A write-back protects each page that it writes. The next store to it faults, and raises SIGBUS
+// if the file system has shut down or has no block for it. So the fault is taken beforehand, in a
+// system call that returns an error instead. That proves the page writable only until the next
+// write-back. The library announces its own, and no store overlaps one. The kernel does not, so a
+// proof also expires after a few microseconds.
+//
+// Any thread may call the methods. None waits for the device while it excludes another thread.
+#pragma once
+
+#include <array>
+#include <chrono>
+#include <mutex>
+
+#include "base/spinning_mutex.hpp"
+#include "cinnabar/types.hpp"
+
+namespace cinnabar::os {
+
+class WritablePages {
+  public:
+    // While it exists, this range of the file is being written back, and gets no store.
+    class Exclusion {
+      public:
+        Exclusion(WritablePages& pages, ByteRange range);
+        Exclusion(const Exclusion&) = delete;
+        ~Exclusion();
+
+      private:
+        friend class WritablePages;
+
+        WritablePages& pages_;
+        const ByteRange range_;
+        Exclusion* next_ = nullptr;
+    };
+
+    enum class Access : uint8_t { granted, excluded, fails };
+
+    // Calls `store` if the result is `granted`. It is brief, and changes only `mapped`, which is at
+    // `offset` in the file.
+    template <class Store>
+    Access try_store(Bytes mapped, uint64_t offset, const Store& store) {
+        std::unique_lock lock(mutex_);
+        const Access access = prove(lock, mapped, offset);
+        if (access == Access::granted) store();
+        return access;
+    }
+
+  private:
+    using Clock = std::chrono::steady_clock;
+
+    struct Proof {
+        uintptr_t page = 0;
+        uint64_t epoch = 0;
+        Clock::time_point time = {};
+    };
+
+    Access prove(std::unique_lock<SpinningMutex>& lock, Bytes mapped, uint64_t offset);
+    bool is_excluded(ByteRange range) const;
+
+    SpinningMutex mutex_;
+    Exclusion* exclusions_ = nullptr;
+    uint64_t epoch_ = 0;                 // It grows when an exclusion begins or ends.
+    std::array<Proof, 31> proofs_ = {};  // By the remainder of their page's number.
+};
+
+}  // namespace cinnabar::os
