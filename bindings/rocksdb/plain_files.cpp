@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "os/durable_file.hpp"
+#include "os/sandbox.hpp"
 
 namespace cinnabar::rocks {
 

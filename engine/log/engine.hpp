@@ -22,6 +22,8 @@ struct EngineOptions : WriteOptions {
     std::function<Result<void>(const std::byte*)> prepare_headers;
     // With which check(), and recovery on a disk, ask before they read; may be empty.
     std::function<std::vector<Bytes>(const std::byte*, uint64_t)> find_unreadable;
+    // As Pool::settle. It is set for a disk.
+    std::function<void(const std::byte*, uint64_t)> settle;
     ParallelFor parallel_for;
     // Fails if another program has overwritten the pool's file. Empty where there is no file.
     std::function<Result<void>()> check_file;
@@ -48,7 +50,12 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
     static Result<std::unique_ptr<Engine>> open(const pool::Space& space, M& medium,
                                                 EngineOptions options, OpenReport& report) {
         pool::Space probed = space;
-        if (options.file_writes != nullptr) probed.find_unreadable = options.find_unreadable;
+        if (options.file_writes != nullptr)
+            probed.find_unreadable = [settle = options.settle, probe = options.find_unreadable](
+                                         const std::byte* from, uint64_t length) {
+                settle(from, length);
+                return probe(from, length);
+            };
         const PoolScan scan =
             scan_pool(probed, options.parallel_for, M::mutant(Mutant::torn_run_accepted));
         report_scan(scan, space, report);

@@ -42,6 +42,7 @@ class LogCoreOn final : public LogCore {
             options.prepare_headers = std::bind_front(&log::PagePreparer::prepare_headers, &pages_);
             options.write_back = std::bind_front(&log::PagePreparer::write_back, &pages_);
             options.find_unreadable = os::read_ahead_and_probe;
+            options.settle = std::bind_front(&pool::Pool::settle, &*pool_);
             options.file_writes = pages_.file_writes();
         } else {
             options.prefault = std::bind_front(&log::PagePreparer::prefault, &pages_);

@@ -6,6 +6,7 @@
 #include <tuple>
 
 #include "os/file_system.hpp"
+#include "os/sandbox.hpp"
 #include "os/sync_owner.hpp"
 
 namespace cinnabar::os {

@@ -16,7 +16,11 @@ struct Extent {
     bool is_shared = false;     // Another file has the same blocks.
 };
 
-// Returns the extents in order, cut to the range, or nothing if the file system does not list them.
+// Returns the extents in order, cut to the range, or else nothing, and sets errno.
 std::optional<std::vector<Extent>> extents_of(const File& file, ByteRange range);
+// Whether that error says that the file system never lists extents.
+inline bool lists_no_extents(int number) {
+    return number != EIO && number != ENOMEM && number != EUCLEAN;
+}
 
 }  // namespace cinnabar::os

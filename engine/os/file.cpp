@@ -6,12 +6,9 @@
 #include <sys/sysmacros.h>
 
 #include <array>
-#include <atomic>
-#include <tuple>
 
 #include "os/dax.hpp"
 #include "os/sync_owner.hpp"
-#include "os/trial.hpp"
 
 namespace cinnabar::os {
 
@@ -167,17 +164,6 @@ std::optional<struct stat> status_without_times(const std::filesystem::path& pat
 
 bool is_same_file(const std::optional<struct stat>& one, const std::optional<struct stat>& other) {
     return one && other && one->st_dev == other->st_dev && one->st_ino == other->st_ino;
-}
-
-int change_owner(int descriptor, uid_t user, gid_t group) {
-    const auto now = File(descriptor, {}).status();
-    if (now && now->st_uid == user && now->st_gid == group) return 0;
-    static std::atomic<bool> is_allowed = false;
-    // NOLINTNEXTLINE(clang-analyzer-unix.StdCLibraryFunctions): the probe must change no file.
-    if (!is_allowed) is_allowed = survives_filter([] { std::ignore = ::fchown(-1, 0, 0); });
-    if (is_allowed) return ::fchown(descriptor, user, group);
-    errno = EPERM;
-    return -1;
 }
 
 std::string boot_id() {

@@ -115,8 +115,6 @@ std::optional<struct stat> status_without_times(const File& file);
 std::optional<struct stat> status_without_times(const std::filesystem::path& path);
 // It is false if either is unknown.
 bool is_same_file(const std::optional<struct stat>& one, const std::optional<struct stat>& other);
-// As fchown, but a filter of system calls that would kill the process gives EPERM.
-int change_owner(int descriptor, uid_t user, gid_t group);
 // It differs for each start of each machine. It is empty without /proc/sys.
 std::string boot_id();
 // The kernel refuses a larger file with SIGXFSZ, which ends the process. So callers ask first.

@@ -1,18 +1,18 @@
 #include "os/reload.hpp"
 
-#include <sys/mman.h>
+#include <sys/resource.h>
 
 #include <algorithm>
 #include <array>
 #include <cstring>
 #include <memory>
-#include <vector>
+#include <tuple>
+#include <utility>
 
 #include "base/system_page.hpp"
 #include "os/extents.hpp"
 #include "os/file_system.hpp"
 #include "os/sync_owner.hpp"
-#include "os/trial.hpp"
 
 namespace cinnabar::os {
 
@@ -44,126 +44,176 @@ class DirectIo {
     const bool is_direct_;
 };
 
-class Reload {
+// While it exists, a read of the descriptor reads no other pages.
+class NoReadAhead {
   public:
-    explicit Reload(const File& file)
-        : file_(file), file_bytes_(file.size()), page_bytes_(system_page_bytes()) {}
-
-    Result<void> run() {
-        if (auto synced = file_.syncs()->sync_past_old_errors(); !synced) return synced;
-        file_.syncs()->drop_cache({});
-        extents_ = extents_of(file_, {0, file_bytes_}).value_or(std::vector<Extent>());
-        if (auto done = zero_lost_blocks(); !done) return done;
-        if (auto done = settle_cached_pages(); !done) return done;
-        return has_written_ ? file_.sync() : Result<void>();
+    explicit NoReadAhead(const File& file) : descriptor_(file.descriptor()) {
+        ::posix_fadvise(descriptor_, 0, 0, POSIX_FADV_RANDOM);
     }
+    NoReadAhead(const NoReadAhead&) = delete;
+    NoReadAhead& operator=(const NoReadAhead&) = delete;
+    ~NoReadAhead() { ::posix_fadvise(descriptor_, 0, 0, POSIX_FADV_NORMAL); }
 
   private:
-    // If the first write of a reserved block fails, ext4 of Linux 7.3 goes on listing the block as
-    // delayed, and fails every read of it until it is written or the file system is mounted again.
-    Result<void> zero_lost_blocks() {
-        for (const Extent& extent : extents_)
-            for (uint64_t at = whole_pages_of(extent.begin); extent.is_delayed && at < extent.end;
-                 at += page_bytes_) {
-                const auto page = std::span(cached_->bytes).first(length_at(at, page_bytes_));
-                if (file_.read(at, page)) continue;
-                std::ranges::fill(page, std::byte{0});
-                if (auto done = write_past_cache(at, page); !done) return done;
-            }
-        return {};
-    }
+    const int descriptor_;
+};
 
-    // The kernel keeps the pages that a process has mapped, such as a reader of the pool.
-    Result<void> settle_cached_pages() {
-        constexpr uint64_t kWindowBytes = uint64_t{256} << 20;
-        const uint64_t piece_pages = sizeof(Piece) / page_bytes_;
-        for (uint64_t window = 0; window < file_bytes_; window += kWindowBytes) {
-            const auto cached = cached_pages({window, length_at(window, kWindowBytes)});
-            if (!cached) return fail(cached.error());
-            for (size_t first = 0, end = 0; first < cached->size();
-                 first = std::max(end, first + 1)) {
-                for (end = first; end < cached->size() && end - first < piece_pages &&
-                                  ((*cached)[end] & 1U) != 0;)
-                    ++end;
-                if (end == first) continue;
-                const uint64_t at = window + first * page_bytes_;
-                if (auto done = settle({at, length_at(at, (end - first) * page_bytes_)}); !done)
+uint64_t rounded_up(uint64_t bytes) {
+    return whole_pages_of(bytes + system_page_bytes() - 1);
+}
+
+// A direct write takes its pages out of the cache, even mapped ones. It cannot end within a
+// block, so the partial page at the end of a file goes through the cache.
+Result<void> write_past_cache(const File& file, uint64_t offset, Bytes bytes) {
+    const uint64_t whole = whole_pages_of(bytes.size());
+    if (whole != 0) {
+        const DirectIo direct(file);
+        if (auto done = file.write(offset, bytes.first(whole)); !done) return done;
+    }
+    if (whole == bytes.size()) return {};
+    return file.write(offset + whole, bytes.subspan(whole));
+}
+
+// Writes pages of the cache to the device again.
+class Rewriter {
+  public:
+    enum class Which : uint8_t { all, different };
+
+    explicit Rewriter(const File& file) : file_(file), no_read_ahead_(file) {}
+
+    Result<void> rewrite(uint64_t begin, uint64_t end, Which which) {
+        end = std::min(rounded_up(end), file_bytes_);
+        for (uint64_t at = whole_pages_of(begin); at < end; at += sizeof(Piece)) {
+            const auto cached = std::span(cached_->bytes).first(std::min(sizeof(Piece), end - at));
+            // Pages that cannot be read have left the cache, and their readers will get the error.
+            if (file_.read(at, cached) != cached.size()) {
+                if (auto done = rewrite_page_by_page(at, at + cached.size(), which); !done)
                     return done;
+            } else if (which == Which::all || !is_on_device(at, cached)) {
+                if (auto done = write(at, cached); !done) return done;
             }
         }
         return {};
     }
 
-    Result<std::vector<unsigned char>> cached_pages(ByteRange range) const {
-        std::vector<unsigned char> cached((range.length_bytes + page_bytes_ - 1) / page_bytes_);
-        void* const base = ::mmap(nullptr, range.length_bytes, PROT_NONE, MAP_SHARED,
-                                  file_.descriptor(), static_cast<off_t>(range.offset_bytes));
-        if (base == MAP_FAILED) return failed_to("map", file_.path());
-        if (!has_mincore_ || ::mincore(base, range.length_bytes, cached.data()) != 0)
-            std::ranges::fill(cached, 1);
-        ::munmap(base, range.length_bytes);
-        return cached;
+    // If the first write of a reserved block fails, ext4 of Linux 7.3 goes on listing the block as
+    // delayed, and fails every read of it until it is written or the file system is mounted again.
+    Result<void> zero_lost_blocks(const Extent& extent) {
+        for (uint64_t at = whole_pages_of(extent.begin); at < extent.end;
+             at += system_page_bytes()) {
+            const auto page = std::span(cached_->bytes)
+                                  .first(std::min<uint64_t>(system_page_bytes(), file_bytes_ - at));
+            if (file_.read(at, page)) continue;
+            std::ranges::fill(page, std::byte{0});
+            if (auto done = write(at, page); !done) return done;
+        }
+        return {};
     }
 
     // A page of zeros over a reserved block equals the device even if its write-back has failed.
-    Result<void> settle(ByteRange range) {
-        const auto cached = std::span(cached_->bytes).first(range.length_bytes);
-        if (file_.read(range.offset_bytes, cached) != cached.size())
-            return {};  // The pages have left the cache, and their readers will get this error.
-        if (!has_unwritten_blocks(range) && is_on_device(range.offset_bytes, cached)) return {};
-        return write_past_cache(range.offset_bytes, cached);
+    // SEEK_DATA finds the reserved blocks that have a page in the cache.
+    Result<void> rewrite_cached_pages(const Extent& reserved) {
+        for (auto at = static_cast<off_t>(reserved.begin); std::cmp_less(at, reserved.end);) {
+            const off_t data = ::lseek(file_.descriptor(), at, SEEK_DATA);
+            if ((data < 0 && errno == ENXIO) || std::cmp_greater_equal(data, reserved.end)) break;
+            at = data < 0 ? data : ::lseek(file_.descriptor(), data, SEEK_HOLE);
+            if (at < 0) return failed_to("examine", file_.path());
+            if (auto done = rewrite(static_cast<uint64_t>(data),
+                                    std::min(static_cast<uint64_t>(at), reserved.end), Which::all);
+                !done)
+                return done;
+        }
+        return {};
     }
 
-    bool has_unwritten_blocks(ByteRange range) const {
-        for (auto extent = std::ranges::upper_bound(extents_, range.offset_bytes, {}, &Extent::end);
-             extent != extents_.end() && extent->begin < range.offset_bytes + range.length_bytes;
-             ++extent)
-            if (extent->is_unwritten || extent->is_delayed) return true;
-        return false;
+    Result<void> finish() const { return has_written_ ? file_.sync() : Result<void>(); }
+
+  private:
+    Result<void> rewrite_page_by_page(uint64_t begin, uint64_t end, Which which) {
+        for (uint64_t at = begin; end - begin > system_page_bytes() && at < end;
+             at += system_page_bytes())
+            if (auto done = rewrite(at, at + 1, which); !done) return done;
+        return {};
     }
 
     bool is_on_device(uint64_t offset, Bytes bytes) const {
         const DirectIo direct(file_);
         return direct.is_direct() &&
-               ::pread(file_.descriptor(), stored_->bytes.data(), round_up(bytes.size()),
+               ::pread(file_.descriptor(), stored_->bytes.data(), rounded_up(bytes.size()),
                        static_cast<off_t>(offset)) == std::ssize(bytes) &&
                std::memcmp(stored_->bytes.data(), bytes.data(), bytes.size()) == 0;
     }
 
-    // A direct write takes its pages out of the cache, even mapped ones. It cannot end within a
-    // block, so the partial page at the end of a file goes through the cache.
-    Result<void> write_past_cache(uint64_t offset, Bytes bytes) {
+    Result<void> write(uint64_t offset, Bytes bytes) {
         has_written_ = true;
-        const uint64_t whole = whole_pages_of(bytes.size());
-        if (whole != 0) {
-            const DirectIo direct(file_);
-            if (auto done = file_.write(offset, bytes.first(whole)); !done) return done;
-        }
-        if (whole == bytes.size()) return {};
-        return file_.write(offset + whole, bytes.subspan(whole));
+        return write_past_cache(file_, offset, bytes);
     }
-
-    uint64_t length_at(uint64_t offset, uint64_t most) const {
-        return std::min(most, file_bytes_ - offset);
-    }
-    uint64_t round_up(uint64_t bytes) const { return whole_pages_of(bytes + page_bytes_ - 1); }
 
     const File& file_;
-    const uint64_t file_bytes_;
-    const uint64_t page_bytes_;
+    const NoReadAhead no_read_ahead_;
+    const uint64_t file_bytes_ = file_.size();
     const std::unique_ptr<Piece> cached_ = std::make_unique_for_overwrite<Piece>();
     const std::unique_ptr<Piece> stored_ = std::make_unique_for_overwrite<Piece>();
-    // Without it, every page is compared with the device.
-    const bool has_mincore_ = survives_filter([] { ::mincore(nullptr, 0, nullptr); });
-    std::vector<Extent> extents_;
     bool has_written_ = false;
 };
 
+Result<void> settle_reserved_blocks(const File& file) {
+    const auto extents = extents_of(file, {0, file.size()});
+    if (!extents)
+        return lists_no_extents(errno) ? Result<void>() : failed_to("examine", file.path());
+    Rewriter rewriter(file);
+    for (const Extent& extent : *extents) {
+        Result<void> done = extent.is_delayed ? rewriter.zero_lost_blocks(extent) : Result<void>();
+        if (done && (extent.is_delayed || extent.is_unwritten))
+            done = rewriter.rewrite_cached_pages(extent);
+        if (!done) return done;
+    }
+    return rewriter.finish();
+}
+
+// Where the kernel counts no reads from the device, every page seems to be in the cache.
+bool is_cached(const File& file, uint64_t offset) {
+    const auto blocks_read = [] {
+        rusage usage = {};
+        ::getrusage(RUSAGE_THREAD, &usage);
+        return usage.ru_inblock;
+    };
+    const NoReadAhead only_this_page(file);
+    // The first read of a page may also read the file's extents, so list those before.
+    std::ignore = extents_of(file, {offset, 1});
+    const long before = blocks_read();
+    return !file.read_value<std::byte>(offset) || blocks_read() == before;
+}
+
 }  // namespace
 
-Result<void> reload_from_device(const File& file) {
-    if (file_system_of(file.descriptor()).is_in_memory()) return {};
-    return Reload(file).run();
+Result<std::unique_ptr<Reload>> Reload::begin(const File& file,
+                                              const std::vector<uint64_t>& witnesses) {
+    if (file_system_of(file.descriptor()).is_in_memory()) return nullptr;
+    if (auto synced = file.syncs()->sync_past_old_errors(); !synced)
+        return fail(std::move(synced.error()));
+    file.syncs()->drop_cache({});
+    const bool is_mapped =
+        std::ranges::any_of(witnesses, [&](uint64_t offset) { return is_cached(file, offset); });
+    return settle_reserved_blocks(file).map(
+        [&] { return std::unique_ptr<Reload>(is_mapped ? new Reload(file) : nullptr); });
+}
+
+Result<void> Reload::settle(ByteRange range) {
+    const std::lock_guard lock(mutex_);
+    Rewriter rewriter(file_);
+    return rewriter
+        .rewrite(range.offset_bytes, range.offset_bytes + range.length_bytes,
+                 Rewriter::Which::different)
+        .and_then([&] { return rewriter.finish(); });
+}
+
+Result<void> reload_from_device(const File& file, const std::vector<ByteRange>& ranges) {
+    const auto reload = Reload::begin(file, {0});
+    if (!reload) return fail(reload.error());
+    for (const ByteRange& range : ranges)
+        if (auto done = *reload ? (*reload)->settle(range) : Result<void>(); !done) return done;
+    return {};
 }
 
 }  // namespace cinnabar::os

@@ -291,7 +291,7 @@ Result<Probed> Pool::Impl::lock_and_map(const std::filesystem::path& named,
         if (auto done = (*acquired)->reload(); !done) return fail(std::move(done.error()));
     std::unique_ptr<Mirror> locked;
     if (!read_only && options.mirror_scope) {
-        auto opened = Mirror::open(named, file, *options.mirror_scope, reloads, deadline);
+        auto opened = Mirror::open(named, **acquired, *options.mirror_scope, reloads, deadline);
         if (!opened) return fail(std::move(opened.error()));
         locked = std::move(*opened);
     }
@@ -414,6 +414,10 @@ Result<Grown> Pool::grow(const Space& present, uint64_t bytes) {
     auto grown = impl_->growth->add_segments(present, bytes);
     if (!grown || mirror == nullptr) return grown;
     return mirror->add_segments(*grown).map([&] { return *grown; });
+}
+
+void Pool::settle(const std::byte* from, uint64_t length) const {
+    impl_->file_lock->settle({space().offset_of(from), length});
 }
 
 void Pool::admit_readers() {

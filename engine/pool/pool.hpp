@@ -145,6 +145,9 @@ class Pool {
     // One thread at a time. Errors: disk_full, io, no_memory, no_resource.
     Result<Grown> grow(const Space& present, uint64_t file_bytes);
 
+    // Recovery calls it before it reads a range of the segments (os/reload.hpp).
+    void settle(const std::byte* from, uint64_t length) const;
+
     // Call it once the log is recovered. Until then a PoolView waits.
     void admit_readers();
 

@@ -17,9 +17,16 @@ Result<Log> open_or_create(const std::filesystem::path& path, const RaftOptions&
     Result<Log> log = Log::open(path, options.open);
     if (log || log.error().code != Errc::not_found || options.open.read_only) return log;
     if (options.must_exist) return raft::missing(quoted(path) + " does not exist");
-    if (const auto mirror = pool::survivor_beside(path))
+    auto mirror = pool::survivor_beside(path);
+    if (!mirror)
+        return fail(mirror.error().code,
+                    quoted(path) +
+                        " does not exist, and the search for a mirror with the member's "
+                        "votes has failed: " +
+                        mirror.error().message);
+    if (*mirror)
         return fail(Errc::not_found, quoted(path) + " does not exist, but its mirror " +
-                                         quoted(*mirror) +
+                                         quoted(**mirror) +
                                          " has the member's votes: run cinnabar check --repair on "
                                          "that, or delete it too if the member is replaced");
     const Result<void> made = Log::create(path, options.create);

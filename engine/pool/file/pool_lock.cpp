@@ -9,9 +9,10 @@
 #include "medium/domain.hpp"
 #include "os/dax.hpp"
 #include "os/file_system.hpp"
-#include "os/reload.hpp"
 #include "os/sync_owner.hpp"
+#include "pool/catalogue/find_catalogue.hpp"
 #include "pool/file/place.hpp"
+#include "pool/pmemobj/metadata.hpp"
 
 namespace cinnabar::pool {
 
@@ -157,10 +158,19 @@ Result<os::File> PoolLock::open_for_mapping() {
 }
 
 // Directly mapped memory has no page cache.
-Result<void> PoolLock::reload() const {
+Result<void> PoolLock::reload() {
     if (os::dax_device_of(file().status()) || medium::find_domain(file_.get()) != Domain::page)
         return {};
-    return os::reload_from_device(file());
+    // Each reader watches the run id and the superblock.
+    auto begun = os::Reload::begin(file(), {run_id_offset(), stated_catalogue_offset(file())});
+    if (!begun) return fail(std::move(begun.error()));
+    reload_ = std::move(*begun);
+    return reload_ ? reload_->settle({0, kCatalogueEndMax}) : Result<void>();
+}
+
+void PoolLock::settle(ByteRange range) const {
+    if (!reload_) return;
+    if (auto done = reload_->settle(range); !done) syncs_->record(std::move(done.error()));
 }
 
 void PoolLock::admit_readers() {

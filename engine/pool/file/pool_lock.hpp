@@ -16,6 +16,7 @@
 
 #include "os/file.hpp"
 #include "os/fork_cleanup.hpp"
+#include "os/reload.hpp"
 
 namespace cinnabar::pool {
 
@@ -69,8 +70,11 @@ class PoolLock {
     // Opens the file once more for writing, until this object goes. Errors: io, no_resource.
     Result<os::File> open_for_mapping();
 
-    // As os::reload_from_device. No descriptor of this object reports an earlier error afterwards.
-    Result<void> reload() const;
+    // As os::Reload::begin. It settles libpmemobj's bytes and the catalogue.
+    Result<void> reload();
+    // Settles a range of the segments, if the file was reloaded. Only an open may call it. The next
+    // sync reports a failure.
+    void settle(ByteRange range) const;
 
     // Whether the file system refuses IO through all descriptors but the one that holds the flock.
     bool is_mandatory() const { return mandatory_; }
@@ -105,6 +109,7 @@ class PoolLock {
     os::Descriptor file_{-1};
     os::Descriptor mapped_{-1};
     std::shared_ptr<os::SyncOwner> syncs_;
+    std::unique_ptr<os::Reload> reload_;
     bool mandatory_ = false;
     bool met_inspector_ = false;
     void* mapping_ = nullptr;

@@ -17,9 +17,10 @@ Result<std::optional<Pairing>> pairing_of(const std::filesystem::path& named,
 
 }  // namespace
 
-Result<std::unique_ptr<Mirror>> Mirror::open(const std::filesystem::path& named, os::File pool,
-                                             Scope scope, bool reloads,
+Result<std::unique_ptr<Mirror>> Mirror::open(const std::filesystem::path& named,
+                                             const PoolLock& of_pool, Scope scope, bool reloads,
                                              std::chrono::steady_clock::time_point deadline) {
+    os::File pool = of_pool.file();
     auto found = pairing_of(named, pool.path());
     if (!found) return fail(std::move(found.error()));
     if (!*found) return nullptr;
@@ -33,7 +34,7 @@ Result<std::unique_ptr<Mirror>> Mirror::open(const std::filesystem::path& named,
     for (const os::File& file : {mirror->pool_, mirror->file_})
         if (has_clean_mark(file))
             if (auto done = clear_clean_mark(file); !done) return fail(std::move(done.error()));
-    auto repaired = reconcile(*pairing, mirror->pool_, mirror->file_, scope);
+    auto repaired = reconcile(*pairing, of_pool, *mirror->lock_, scope);
     if (!repaired) return fail(std::move(repaired.error()));
     mirror->repaired_ = std::move(*repaired);
     mirror->catalogue_offset_ = pairing->catalogue.offset;

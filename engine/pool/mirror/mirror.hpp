@@ -14,8 +14,8 @@ class Mirror {
     // Locks the mirror of a locked pool, and reconciles the two. `named` is either file. Returns
     // null if the pool has no mirror. `reloads` says that the pool had to be reloaded from its
     // device, and so must the mirror. Errors: those of Pairing, PoolLock and reconcile.
-    static Result<std::unique_ptr<Mirror>> open(const std::filesystem::path& named, os::File pool,
-                                                Scope scope, bool reloads,
+    static Result<std::unique_ptr<Mirror>> open(const std::filesystem::path& named,
+                                                const PoolLock& of_pool, Scope scope, bool reloads,
                                                 std::chrono::steady_clock::time_point deadline);
 
     // The pool was refused with this error. It succeeds if the pool has got libpmemobj's bytes from

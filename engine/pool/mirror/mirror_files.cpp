@@ -4,6 +4,7 @@
 
 #include "format/codec.hpp"
 #include "os/mapping.hpp"
+#include "os/sync_owner.hpp"
 #include "pool/catalogue/superblock.hpp"
 #include "pool/file/blocks.hpp"
 #include "pool/pmemobj/metadata.hpp"
@@ -48,8 +49,9 @@ Result<void> copy_range(const os::File& source, const os::File& target, ByteRang
 
 // Both files are synced first. Otherwise a power failure could take back the copy that was chosen,
 // after the other one was overwritten.
-Result<std::vector<Difference>> reconcile(const Pairing& pairing, const os::File& pool,
-                                          const os::File& mirror, Scope scope) {
+Result<std::vector<Difference>> reconcile(const Pairing& pairing, const PoolLock& of_pool,
+                                          const PoolLock& of_mirror, Scope scope) {
+    const os::File pool = of_pool.file(), mirror = of_mirror.file();
     const format::Superblock& superblock = pairing.catalogue.superblock;
     const uint64_t bytes = end_of_segments(superblock, 0).value_or(0);
     if (std::min(pool.size(), mirror.size()) < bytes) scope = Scope::all;
@@ -59,12 +61,22 @@ Result<std::vector<Difference>> reconcile(const Pairing& pairing, const os::File
     if (!other) return fail(other.error());
     Space space = space_of(superblock, (*own)->base(), pairing.catalogue.offset);
     space.mirror = (*other)->base();
-    space.find_unreadable = os::read_ahead_and_probe;
+    space.find_unreadable = [&](const std::byte* from, uint64_t length) {
+        const uint64_t offset = space.offset_of(from);
+        if (offset < bytes)
+            of_pool.settle({offset, length});
+        else
+            of_mirror.settle({static_cast<uint64_t>(from - space.mirror), length});
+        return os::read_ahead_and_probe(from, length);
+    };
 
     const auto file_of = [&](Side side) -> const os::File& {
         return side == Side::pool ? pool : mirror;
     };
     std::vector<Difference> found = compare_copies(space, scope);
+    for (const os::File& file : {pool, mirror})
+        if (auto settled = file.syncs()->status(); !settled)
+            return fail(std::move(settled.error()));
     for (const Difference& one : found) {
         const Bytes right(space.in(opposite(one.wrong), one.range.offset_bytes),
                           one.range.length_bytes);

@@ -2,6 +2,7 @@
 // replaces one that cannot be read, which a store through a mapping cannot do.
 #pragma once
 
+#include "pool/file/pool_lock.hpp"
 #include "pool/mirror/pairing.hpp"
 #include "pool/pmemobj/probe.hpp"
 
@@ -16,8 +17,8 @@ Result<void> copy_range(const os::File& source, const os::File& target, ByteRang
 
 // Gives each file of a pair without an error what only the other has right, apart from libpmemobj's
 // bytes. Both files are durable at return. Errors: disk_full, no_memory, io.
-Result<std::vector<Difference>> reconcile(const Pairing& pairing, const os::File& pool,
-                                          const os::File& mirror, Scope scope);
+Result<std::vector<Difference>> reconcile(const Pairing& pairing, const PoolLock& of_pool,
+                                          const PoolLock& of_mirror, Scope scope);
 
 // Gives `target` the size of `source` and all of its bytes that are libpmemobj's, durably. `source`
 // has no transaction in progress. Errors: unsupported_version.

@@ -1,4 +1,5 @@
 #include "pool/mirror/mirror_setup.hpp"
+#include "os/sandbox.hpp"
 #include "pool/file/place.hpp"
 
 #include "pool/catalogue/superblock.hpp"
@@ -38,7 +39,7 @@ Result<std::unique_ptr<PoolLock>> lock(const std::filesystem::path& path,
 }
 
 // The caller has locked the file, and is about to change it without opening the pool.
-Result<void> begin_change(const PoolLock& locked) {
+Result<void> begin_change(PoolLock& locked) {
     return locked.reload().and_then([&] {
         return has_clean_mark(locked.file()) ? clear_clean_mark(locked.file()) : Result<void>();
     });
@@ -132,7 +133,7 @@ Result<void> adopt_partner(const std::filesystem::path& path, const std::filesys
     if (auto fits = check_adoptable(Member::read(path), Member::read(partner)); !fits) return fits;
     const auto other_lock = lock(partner, lock_timeout);
     if (!other_lock) return fail(other_lock.error());
-    for (const PoolLock* locked : {own_lock->get(), other_lock->get()})
+    for (PoolLock* locked : {own_lock->get(), other_lock->get()})
         if (auto done = begin_change(*locked); !done) return done;
     const Member own = Member::read(path);
     const Member other = Member::read(partner);

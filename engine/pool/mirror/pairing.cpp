@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "format/codec.hpp"
-#include "os/trial.hpp"
+#include "os/foreign_file.hpp"
 #include "pool/catalogue/superblock.hpp"
 #include "pool/pmemobj/metadata.hpp"
 
@@ -85,8 +85,7 @@ bool is_remnant(const std::filesystem::path& destroyed, const std::filesystem::p
     return id != format::PoolId{} && id == own_pmemobj_id(os::File::open_quietly(sound));
 }
 
-bool fails_to_read(const std::filesystem::path& path) {
-    const os::File file = os::File::open_quietly(path);
+bool fails_to_read(const os::File& file) {
     const auto status = file.status();
     if (!status || !S_ISREG(status->st_mode)) return false;
     std::vector<std::byte> start(kCatalogueEndMax);
@@ -101,6 +100,32 @@ std::filesystem::path without_dot_dot(const std::filesystem::path& path, std::er
         if (part == ".." && !error) result = std::filesystem::weakly_canonical(result, error);
     }
     return result;
+}
+
+Result<bool> is_pool(const std::filesystem::path& path) {
+    constexpr off_t kPoolBytesMin = off_t{8} << 20;
+    const auto status = os::status_of(path);
+    if (!status) return os::failed_to("examine", path);
+    if (!S_ISREG(status->st_mode) || status->st_size < kPoolBytesMin) return false;
+    return os::inspect_foreign_file(path, [](const os::File& file) {
+        std::array<std::byte, 2 * kPageBytes> head = {};
+        return file.read(0, head).map([&](size_t) { return has_layout_name(file); });
+    });
+}
+
+// A file that is gone, or that this user may not read, cannot have been the mirror.
+Result<bool> is_partner_of(const std::filesystem::path& path,
+                           const std::filesystem::path& missing) {
+    auto verdict = is_pool(path);
+    if (!verdict && verdict.error().code != Errc::io && verdict.error().code != Errc::no_memory &&
+        verdict.error().code != Errc::no_resource)
+        return false;
+    if (!verdict || !*verdict) return verdict;
+    const Member member = Member::read(path);
+    if (auto read = member.check_read(); !read) return fail(std::move(read.error()));
+    if (!member.row || !member.has_partner()) return false;
+    const std::filesystem::path partner = member.row->other.data();
+    return partner.filename() == missing.filename() && !os::status_of(partner);
 }
 
 // Finds what is wrong with a pair, as it is seen from the file that the caller has named.
@@ -124,7 +149,7 @@ class Judge {
         else if (!other_.id() && is_located(own_) &&
                  has_segment_of(other_.path, own_.catalogue->superblock))
             return;  // Reconciling gives it a catalogue again.
-        else if (!other_.id() && fails_to_read(other_.path))
+        else if (!other_.id() && other_.has_read_error)
             pairing_.error =
                 fail(Errc::mirror_lost,
                      subject_ + " cannot be read; repair its device and retry, or " + pair_anew())
@@ -209,10 +234,16 @@ Member Member::read(const std::filesystem::path& path) {
         member.open_error = errno;
         return member;
     }
-    const os::File file(opened.get(), path);
+    return read(os::File(opened.get(), path));
+}
+
+Member Member::read(const os::File& file) {
+    Member member;
+    member.path = file.path();
     member.catalogue = catalogue_of(file);
     if (member.catalogue && !member.has_partner()) return member;
     member.row = row_of(file, member);
+    if (!member.catalogue || !member.row) member.has_read_error = fails_to_read(file);
     if (!member.catalogue) return member;
     const auto line = file.read_value<format::RegisterLine>(member.catalogue->offset +
                                                             offsetof(Catalogue, mirror_epoch));
@@ -221,7 +252,14 @@ Member Member::read(const std::filesystem::path& path) {
                                   format::register_key(format::RegisterRole::mirror_epoch),
                                   line.value_or(format::RegisterLine{})))
         member.epoch = epoch->value;
+    member.has_read_error |= !line;
     return member;
+}
+
+Result<void> Member::check_read() const {
+    if (open_error != 0 && os::code_of(open_error) != Errc::not_found)
+        return os::failed_to("open", path, open_error);
+    return has_read_error ? os::failed_to("read", path, EIO) : Result<void>();
 }
 
 std::optional<format::PoolId> Member::id() const {
@@ -257,26 +295,17 @@ bool is_same_file(const std::filesystem::path& one, const std::filesystem::path&
     return std::filesystem::equivalent(one, other, ignored);
 }
 
-// Closing a foreign file would drop the program's POSIX locks on it, such as those of SQLite.
-std::optional<std::filesystem::path> survivor_beside(const std::filesystem::path& missing) {
-    constexpr uint64_t kPoolBytesMin = uint64_t{8} << 20;
+Result<std::optional<std::filesystem::path>> survivor_beside(const std::filesystem::path& missing) {
     const std::filesystem::path directory = missing.parent_path() / ".";
-    std::error_code error, ignored;
+    std::error_code error;
     for (std::filesystem::directory_iterator entry(directory, error), end; !error && entry != end;
          entry.increment(error)) {
-        const auto is_pool = [&path = entry->path()] {
-            return has_layout_name({os::Descriptor::open(path, O_RDONLY | O_NONBLOCK).get(), {}});
-        };
-        if (!entry->is_regular_file(ignored) || entry->file_size(ignored) < kPoolBytesMin ||
-            !os::succeeds_in_child(is_pool))
-            continue;
-        const Member member = Member::read(entry->path());
-        if (!member.row || !member.has_partner()) continue;
-        const std::filesystem::path partner = member.row->other.data();
-        if (partner.filename() == missing.filename() && !os::status_of(partner))
-            return entry->path().lexically_normal();
+        const auto is_survivor = is_partner_of(entry->path(), missing);
+        if (!is_survivor) return fail(is_survivor.error());
+        if (*is_survivor) return entry->path().lexically_normal();
     }
-    return {};
+    if (!error || os::code_of(error.value()) == Errc::not_found) return std::nullopt;
+    return os::failed_to("list", directory.lexically_normal(), error.value());
 }
 
 std::optional<Pairing> Pairing::find(const std::filesystem::path& path) {

@@ -17,12 +17,16 @@ namespace cinnabar::pool {
 // What a file says about itself.
 struct Member {
     std::filesystem::path path;
-    int open_error = 0;  // The error number, if the file cannot be opened.
+    int open_error = 0;           // The error number, if the file cannot be opened.
+    bool has_read_error = false;  // Then some of the following may be missing.
     std::optional<FoundCatalogue> catalogue;
     std::optional<format::MirrorRow> row;  // Its path is empty if the file has no partner.
     std::optional<uint64_t> epoch;
 
     static Member read(const std::filesystem::path& path);
+    static Member read(const os::File& file);
+    // Call it before a decision that relies on what the file lacks. A missing file is no error.
+    Result<void> check_read() const;
     std::optional<format::PoolId> id() const;
     bool has_partner() const;
     bool is_mirror() const { return row && row->is_mirror != 0; }
@@ -36,8 +40,9 @@ uint64_t next_epoch(uint64_t epoch, bool is_open);
 
 bool is_same_file(const std::filesystem::path& one, const std::filesystem::path& other);
 
-// Searches the directory of a missing file for the other file of its pair.
-std::optional<std::filesystem::path> survivor_beside(const std::filesystem::path& missing);
+// Searches the directory of a missing file for the other file of its pair. Errors: io,
+// permission, no_memory, no_resource (the search could not be completed).
+Result<std::optional<std::filesystem::path>> survivor_beside(const std::filesystem::path& missing);
 
 struct Pairing {
     Member pool;

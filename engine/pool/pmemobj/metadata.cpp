@@ -77,6 +77,10 @@ const uint64_t& run_id_in(const std::byte* mapping) {
     return reinterpret_cast<const PmemobjDescriptor*>(mapping + kDescriptorOffset)->run_id;
 }
 
+uint64_t run_id_offset() {
+    return kRunIdOffset;
+}
+
 std::optional<RunIdentity> run_identity_of(const os::File& file) {
     auto head = file.read_value<RunIdentity>(0);
     // Growth changes the heap's size.

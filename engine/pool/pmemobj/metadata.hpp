@@ -20,6 +20,7 @@ uint64_t stated_catalogue_offset(const os::File& file);
 format::PoolId own_pmemobj_id(const os::File& file);
 // libpmemobj raises this word of a mapped file whenever it opens the pool for writing.
 const uint64_t& run_id_in(const std::byte* mapping);
+uint64_t run_id_offset();
 // The header, the run id, and the addresses that libpmemobj stores for this run.
 using RunIdentity = std::array<std::byte, 6784>;
 std::optional<RunIdentity> run_identity_of(const os::File& file);

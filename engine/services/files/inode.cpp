@@ -18,6 +18,7 @@
 #include <tuple>
 
 #include "os/file.hpp"
+#include "os/sandbox.hpp"
 #include "services/state/state_format.hpp"
 
 namespace cinnabar::services {

@@ -148,8 +148,12 @@ void Regions::File::reload_unless_closed() const {
     if (!has_device || is_new) return;
     std::array<char, 64> mark = {};
     ::fgetxattr(file.descriptor(), kClosedAttribute, mark.data(), mark.size() - 1);
-    if (::fremovexattr(file.descriptor(), kClosedAttribute) != 0 || mark.data() != closed_mark())
-        value_of(os::reload_from_device({file.descriptor(), file.path(), syncs}));
+    if (::fremovexattr(file.descriptor(), kClosedAttribute) == 0 && mark.data() == closed_mark())
+        return;
+    // Recovery stores again to each page of the data that has changed since the last checkpoint.
+    const os::File whole(file.descriptor(), file.path(), syncs);
+    const uint64_t last_page = whole.size() - std::min(whole.size(), kRegionPageBytes);
+    value_of(os::reload_from_device(whole, {{0, kRegionPageBytes}, {last_page, kRegionPageBytes}}));
 }
 
 // Recovery stores only the changed bytes of a page, and relies on the others.

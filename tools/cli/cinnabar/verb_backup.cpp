@@ -10,7 +10,7 @@
 #include "cinnabar/backup.hpp"
 #include "jobs.hpp"
 #include "option_checks.hpp"
-#include "os/trial.hpp"
+#include "os/sandbox.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
 #include "times.hpp"
@@ -38,9 +38,8 @@ void stop_following_on_signals() {
 // Compression would otherwise take the writer's core. An operator's own choice stays.
 void yield_to_writer() {
     constexpr int kNiceness = 10;
-    const auto lower_priority = [] { ::setpriority(PRIO_PROCESS, 0, kNiceness); };
-    if (::getpriority(PRIO_PROCESS, 0) == 0 && os::survives_filter(lower_priority))
-        lower_priority();
+    if (::getpriority(PRIO_PROCESS, 0) == 0 && !os::is_hardened())
+        ::setpriority(PRIO_PROCESS, 0, kNiceness);
 }
 
 void pause_until(std::chrono::steady_clock::time_point time) {
