@@ -351,9 +351,11 @@ Result<std::vector<Damage>> Log::check(const BulkRunner& runner) const {
     if (auto ok = core_->usable(); !ok) return fail(std::move(ok.error()));
     if (auto ok = core_->check_path(); !ok) return fail(std::move(ok.error()));
     return catch_refusal("check the log", [&] {
-        return core_->engine().check(runner).map([&](std::vector<Damage> found) {
-            std::ranges::move(core_->check_mirror_files(), std::back_inserter(found));
-            return all_damage(report(), std::move(found));
+        return core_->engine().check(runner).and_then([&](std::vector<Damage> found) {
+            return core_->check_mirror_files().map([&](std::vector<Damage> of_mirror) {
+                std::ranges::move(of_mirror, std::back_inserter(found));
+                return all_damage(report(), std::move(found));
+            });
         });
     });
 }

@@ -88,16 +88,22 @@ Result<void> LogCore::unmap() {
 }
 
 // It opens the files again by name, as the next open would.
-std::vector<Damage> LogCore::check_mirror_files() const {
+Result<std::vector<Damage>> LogCore::check_mirror_files() const {
     std::vector<Damage> damage;
     if (mirror_.empty() && !report_.mirror_error) return damage;
     if (report_.mirror_error)
-        return {Damage{.stream = "",
-                       .verdict = "missing_mirror",
-                       .lsn = {},
-                       .range = {},
-                       .in_mirror = view_->path() == view_->pairing()->pool.path,
-                       .repairable = view_->pairing()->replaceable.has_value()}};
+        return std::vector{Damage{.stream = "",
+                                  .verdict = "missing_mirror",
+                                  .lsn = {},
+                                  .range = {},
+                                  .in_mirror = view_->path() == view_->pairing()->pool.path,
+                                  .repairable = view_->pairing()->replaceable.has_value()}};
+    // A program that has dropped its privileges cannot open the files any more.
+    for (const std::filesystem::path& path :
+         {pool_ ? pool_->file().path() : view_->path(), mirror_})
+        if (const int number = pool::Member::read(path).open_error;
+            number == EMFILE || number == ENFILE || number == ENOMEM || number == EIO)
+            return os::failed_to("check", path, number);
     const bool is_refused = view_ && view_->refusal();
     damage = log::lasting_findings([&] {
         std::vector<Damage> found;

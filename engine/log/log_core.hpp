@@ -71,7 +71,7 @@ class LogCore {
 
     const std::filesystem::path& mirror() const { return mirror_; }
     // What is wrong with a mirrored pool's files outside of the log.
-    std::vector<Damage> check_mirror_files() const;
+    Result<std::vector<Damage>> check_mirror_files() const;
 
     Result<void> close();
 

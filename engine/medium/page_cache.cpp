@@ -200,14 +200,22 @@ Result<void> PageCache::prepare_catalogue(Bytes catalogue) {
         return os::failed_to("read the catalogue of", file_.path(), EIO);
     locked_catalogue_.emplace(file_,
                               ByteRange{offset_of(catalogue.data()).value(), catalogue.size()});
-    return {};
+    if (!may_expose_stale_blocks_) return {};
+    return os::open_for_direct_writes(file_).map(
+        [this](os::File direct) { direct_ = std::move(direct); });
+}
+
+void PageCache::release_catalogue() {
+    locked_catalogue_.reset();
+    direct_ = {};
 }
 
 // A segment that is smaller than a page shares it with one that may be in use.
 Result<void> PageCache::prepare_headers(const std::byte* segment) const {
     const uint64_t offset = offset_of(segment).value();
-    if (may_expose_stale_blocks_ && segment_bytes_ >= system_page_bytes())
-        if (auto done = os::write_reserved_blocks_directly(file_, {offset, format::kPageBytes});
+    if (segment_bytes_ >= system_page_bytes())
+        if (auto done =
+                os::write_reserved_blocks_directly(file_, direct_, {offset, format::kPageBytes});
             !done)
             return done;
     read_ahead(offset, 1);

@@ -63,9 +63,9 @@ class PageCache {
     // Prepares a range of a mapping for small forces, and begins to read what follows it.
     void prepare(const std::byte* from, size_t length, Writes writes);
     // Prepares the catalogue, and keeps it in memory: the log reads it without probing. The open
-    // calls it, and the close calls release_catalogue(). Errors: io.
+    // calls it, and the close calls release_catalogue(). Errors: io, no_resource, no_memory.
     Result<void> prepare_catalogue(Bytes catalogue);
-    void release_catalogue() { locked_catalogue_.reset(); }
+    void release_catalogue();
     // Begins to read the page of a free segment's headers; a fault would read its neighbours too.
     // Stale bytes there would be corruption (os/stale_blocks.hpp). Errors: io, disk_full.
     Result<void> prepare_headers(const std::byte* segment) const;
@@ -106,6 +106,7 @@ class PageCache {
     const uint64_t segment_bytes_;
     const bool may_expose_stale_blocks_;
     std::optional<os::LockedPages> locked_catalogue_;
+    os::File direct_;  // It is opened with the pool, while descriptors are available.
     // The holder of the first may wait for the device, so no lazy append waits for it. A change of
     // mappings_ takes both.
     std::mutex mutex_;

@@ -40,17 +40,29 @@ bool may_expose_stale_blocks(const File& file, Overlay overlay) {
            ::uname(&kernel) == 0 && ::strverscmp(kernel.release, "6.15") < 0;
 }
 
-Result<void> write_reserved_blocks_directly(const File& file, ByteRange range) {
-    std::vector<Extent> extents = extents_of(file, range).value_or(std::vector<Extent>());
-    std::erase_if(extents, [](const Extent& extent) { return !extent.is_unwritten; });
-    if (extents.empty()) return {};
-    // Other threads use the file's own description, so that one cannot get the flag.
-    Descriptor direct =
-        Descriptor::open("/proc/self/fd/" + std::to_string(file.descriptor()), O_RDWR | O_DIRECT);
-    if (!direct.valid()) direct = Descriptor::open(file.path(), O_RDWR | O_DIRECT | O_NONBLOCK);
-    if (!is_same_file(File(direct.get(), {}).status(), file.status())) return {};
-    for (const Extent& extent : extents)
-        if (auto done = write_again({direct.get(), file.path()}, extent); !done) return done;
+// Other threads use the file's own description, so that one cannot get the flag.
+Result<File> open_for_direct_writes(const File& file) {
+    for (const std::filesystem::path& name :
+         {std::filesystem::path("/proc/self/fd/" + std::to_string(file.descriptor())),
+          file.path()}) {
+        auto direct = File::open(name, O_RDWR | O_DIRECT | O_NONBLOCK);
+        if (direct && is_same_file(direct->status(), file.status())) return direct;
+        if (!direct &&
+            (direct.error().code == Errc::no_resource || direct.error().code == Errc::no_memory))
+            return direct;
+    }
+    return File();
+}
+
+Result<void> write_reserved_blocks_directly(const File& file, const File& direct, ByteRange range) {
+    if (direct.descriptor() < 0) return {};
+    const auto extents = extents_of(file, range);
+    if (!extents)
+        return lists_no_extents(errno) ? Result<void>() : failed_to("examine", file.path());
+    for (const Extent& extent : *extents)
+        if (extent.is_unwritten)
+            if (auto done = write_again({direct.descriptor(), file.path()}, extent); !done)
+                return done;
     return {};
 }
 

@@ -15,9 +15,12 @@ namespace cinnabar::os {
 enum class Overlay : uint8_t { ignored, as_ext4 };
 bool may_expose_stale_blocks(const File& file, Overlay overlay);
 
-// Writes the reserved blocks of a range with O_DIRECT, and changes no byte. No thread or process
-// writes to the range meanwhile. If the file cannot be opened again for that, it does nothing.
-// Errors: io, disk_full.
-Result<void> write_reserved_blocks_directly(const File& file, ByteRange range);
+// Opens the file again with O_DIRECT. The result has no descriptor if the file system refuses that.
+// Errors: no_resource, no_memory.
+Result<File> open_for_direct_writes(const File& file);
+
+// Writes the reserved blocks of a range through `direct`, if that has a descriptor, and changes no
+// byte. No thread or process writes to the range meanwhile. Errors: io, disk_full.
+Result<void> write_reserved_blocks_directly(const File& file, const File& direct, ByteRange range);
 
 }  // namespace cinnabar::os

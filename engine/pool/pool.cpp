@@ -115,7 +115,8 @@ Result<void> Pool::Impl::close() {
     Result<void> done =
         is_watched && sound ? check_content().and_then([this] { return check_path(); }) : sound;
     if (is_watched && is_epoch_open && done) done = advance_epoch(false);
-    const bool is_clean = done && !has_failed_sync && is_durable_in_pages();
+    const bool is_clean =
+        done && !has_failed_sync && is_durable_in_pages() && !file_lock->is_unsettled();
     const os::ForkBarrier barrier;
     const std::unique_ptr<PoolLock> released_last = std::move(file_lock);
     const std::unique_ptr<PoolMapping> mapping = std::move(pool);
@@ -285,8 +286,8 @@ Result<Probed> Pool::Impl::lock_and_map(const std::filesystem::path& named,
     if (!acquired) return fail(explain_lock_failure(std::move(acquired.error()), path));
     // Without the clean mark, a write-back may have failed. A foreign file is left alone.
     const os::File file = (*acquired)->file();
-    const bool reloads = !read_only && options.emulate == Emulate::no && !has_clean_mark(file) &&
-                         (has_layout_name(file) || Pairing::find(named));
+    const bool is_unclean = !read_only && options.emulate == Emulate::no && !has_clean_mark(file);
+    const bool reloads = is_unclean && (has_layout_name(file) || Pairing::find(named));
     if (reloads)
         if (auto done = (*acquired)->reload(); !done) return fail(std::move(done.error()));
     std::unique_ptr<Mirror> locked;
@@ -295,6 +296,13 @@ Result<Probed> Pool::Impl::lock_and_map(const std::filesystem::path& named,
         if (!opened) return fail(std::move(opened.error()));
         locked = std::move(*opened);
     }
+    // A read that has failed must not make the open skip the reload or the mirror.
+    const bool lacks_mirror =
+        !read_only && options.mirror_scope && !locked && Member::read(file).has_partner();
+    if ((is_unclean && !reloads) || lacks_mirror)
+        return probe(path, file.descriptor()).and_then([&](const Probed&) -> Result<Probed> {
+            return fail(Errc::io, "cannot examine " + name + "; check its device, and try again");
+        });
     auto probed = probe_and_map(*acquired, options);
     if (!probed && locked)
         probed = locked->restore_pool(probed.error()).and_then([&] {
@@ -342,6 +350,8 @@ Result<Pool> Pool::open(const std::filesystem::path& named, const OpenOptions& o
     if (!probed) return fail(probed.error());
 
     impl->watch.emplace(impl->file_lock->file(), probed->file_bytes);
+    if (!impl->file_lock->is_mandatory())
+        if (auto watched = impl->watch->check_armed(); !watched) return fail(watched.error());
     if (probed->is_longer && options.read_only)
         impl->watch->expect_size(probed->file_bytes, UINT64_MAX);
     impl->lay_out(*probed);

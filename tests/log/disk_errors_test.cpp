@@ -398,7 +398,7 @@ TEST_P(DiskErrors, ADirectWriteOfReservedBlocksChangesNoByte) {
     must(file.resize(whole.length_bytes));
     must(file.write(kMegabyte + 10, pattern(1, 100)));  // It is only in the cache.
     const auto before = file_bytes(pool());
-    must(os::write_reserved_blocks_directly(file, whole));
+    must(os::write_reserved_blocks_directly(file, must(os::open_for_direct_writes(file)), whole));
     EXPECT_TRUE(
         std::ranges::none_of(os::extents_of(file, whole).value(), &os::Extent::is_unwritten));
     drop_cache(pool());

@@ -2,6 +2,8 @@
 
 #include <cstring>
 
+#include "os/dax.hpp"
+
 namespace cinnabar::pool {
 
 namespace {
@@ -25,18 +27,26 @@ FileWatch::FileWatch(const os::File& file, uint64_t file_bytes)
     if (canary_) *canary_->base() = kCanaryMark;
 }
 
+// A DAX device has no private mappings.
+Result<void> FileWatch::check_armed() const {
+    if (!run_) return os::failed_to("read", file_.path(), EIO);
+    if (canary_ || os::dax_device_of(file_.status())) return {};
+    return os::failed_to("map", file_.path(), ENOMEM);
+}
+
 Result<void> FileWatch::check_content() const {
     const uint64_t bytes_min = bytes_min_;  // A growth may end during this call.
     const auto status = os::status_without_times(file_);
+    if (!status) return os::failed_to("examine", file_.path());
     // Programs such as cp cannot write to a DAX device.
-    if (!status || !S_ISREG(status->st_mode)) return {};
+    if (!S_ISREG(status->st_mode)) return {};
     const auto bytes = static_cast<uint64_t>(status->st_size);
     const auto run = run_identity_of(file_);
     // The canary is read last: after the end of the file, that would raise SIGBUS.
     const bool is_intact =
         bytes >= bytes_min && bytes <= bytes_max_ && (!run || !run_ || is_same_run(*run, *run_)) &&
         (!canary_ || *static_cast<volatile std::byte*>(canary_->base()) == kCanaryMark);
-    if (is_intact) return {};
+    if (is_intact) return run_ && !run ? os::failed_to("read", file_.path(), EIO) : Result<void>();
     return fail(Errc::replaced,
                 quoted(file_.path()) +
                     " was overwritten or resized while it was open, so acknowledged records may be "

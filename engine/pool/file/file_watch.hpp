@@ -20,8 +20,10 @@ class FileWatch {
         bytes_max_ = at_most;
     }
 
+    // Fails if the constructor could not read or map the file. Errors: io, no_memory.
+    Result<void> check_armed() const;
     // Fails if the file was truncated, even if it has its old size again, or if it holds another
-    // pool or another run of this one. Errors: replaced.
+    // pool or another run of this one. Errors: replaced, io.
     Result<void> check_content() const;
     // Fails if the file has no name any more, or the path names another file. A file that was only
     // renamed passes. Errors: replaced.

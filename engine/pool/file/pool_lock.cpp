@@ -174,6 +174,7 @@ void PoolLock::settle(ByteRange range) const {
 }
 
 void PoolLock::admit_readers() {
+    reload_.reset();
     lock_byte(lock_.get(), kReadyLockByte, F_WRLCK);
 }
 

@@ -75,6 +75,8 @@ class PoolLock {
     // Settles a range of the segments, if the file was reloaded. Only an open may call it. The next
     // sync reports a failure.
     void settle(ByteRange range) const;
+    // Whether the cache may still differ from the device, because the log has not been recovered.
+    bool is_unsettled() const { return reload_ != nullptr; }
 
     // Whether the file system refuses IO through all descriptors but the one that holds the flock.
     bool is_mandatory() const { return mandatory_; }
@@ -82,7 +84,7 @@ class PoolLock {
     // Whether `path` still names the locked file.
     bool is_at(const std::filesystem::path& path) const;
 
-    // Lets readers in other processes open the pool.
+    // The log is recovered. This lets readers in other processes open the pool.
     void admit_readers();
 
     // Releases the flock for libpmemobj, which is about to open the file.

@@ -68,6 +68,8 @@ void copy_access(int from, int to) {
 }
 
 Result<void> check_adoptable(const Member& own, const Member& other) {
+    if (auto read = own.check_read().and_then([&] { return other.check_read(); }); !read)
+        return read;
     const auto pairing = Pairing::find(other.path);
     if (!own.has_partner() || !other.has_partner() || own.id() != other.id() ||
         (pairing && !pairing->error))
@@ -98,9 +100,11 @@ Result<void> make_partner(const std::filesystem::path& source, const std::filesy
     const auto source_row = mirror_row(pool->id(), opposite(side), target);
     const auto target_row = mirror_row(pool->id(), side, source);
     if (!source_row || !target_row) return fail((source_row ? target_row : source_row).error());
-    const os::File from{pool->descriptor(), source};
+    const os::File from = pool->file_for_io();
     if (auto known = check_tested_layout(from); !known) return known;
-    const uint64_t epoch = Member::read(source).epoch.value_or(0);
+    const Member member = Member::read(from);
+    if (auto read = member.check_read(); !read) return read;
+    const uint64_t epoch = member.epoch.value_or(0);
     const auto fill = [&](const std::filesystem::path& temporary) -> Result<void> {
         const os::Descriptor file = os::Descriptor::open(temporary, O_RDWR | O_CREAT | O_EXCL);
         if (!file.valid()) return os::failed_to("create", target);
@@ -153,7 +157,7 @@ Result<void> adopt_partner(const std::filesystem::path& path, const std::filesys
 Result<void> mark_possibly_stale(const std::filesystem::path& path,
                                  std::chrono::milliseconds lock_timeout) {
     const Member own = Member::read(path);
-    if (!own.catalogue) return {};
+    if (!own.catalogue) return own.check_read();
     const auto file = os::File::open(path);
     if (!file) return fail(file.error());
     const auto rows = file->read_value<decltype(format::Catalogue::services)>(
@@ -161,6 +165,8 @@ Result<void> mark_possibly_stale(const std::filesystem::path& path,
     const auto is_owner = [&](const format::ServiceRow& row) {
         return owns_pool(row) && row.sum == format::row_sum(*own.id(), row);
     };
+    if (!rows && file->size() >= own.catalogue->offset + sizeof(format::Catalogue))
+        return os::failed_to("read", path, EIO);
     if (!rows || !find_row(*rows, is_owner)) return {};
     auto pool = Pool::open(path, {.lock_timeout = lock_timeout, .mirror_scope = std::nullopt});
     if (!pool) return fail(std::move(pool.error()));
@@ -179,6 +185,7 @@ Result<void> drop_partner(const std::filesystem::path& path,
                                                   check_versions(cached.catalogue->superblock, ""))
         if (auto done = begin_change(**locked); !done) return done;
     const Member own = Member::read(path);
+    if (auto read = own.check_read(); !read && !own.epoch) return read;
     if (!own.catalogue || !own.has_partner()) return probe(path).map([](const Probed&) {});
     if (auto known = check_versions(own.catalogue->superblock, quoted(path)); !known) return known;
     const os::File file = (*locked)->file();

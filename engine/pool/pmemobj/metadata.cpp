@@ -123,7 +123,7 @@ Result<void> clear_clean_mark(const os::File& file) {
 
 bool was_left_open(const std::filesystem::path& path) {
     return os::is_file_or_dax_device(os::status_of(path)) &&
-           os::File::open_quietly(path).read_value<uint8_t>(kOpenFlagOffset).value_or(0) != 0;
+           os::File::open_quietly(path).read_value<uint8_t>(kOpenFlagOffset).value_or(1) != 0;
 }
 
 // The shutdown state has a checksum of its own. libpmemobj starts anew when that does not verify.

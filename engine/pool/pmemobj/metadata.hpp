@@ -40,7 +40,7 @@ bool has_clean_mark(const os::File& file);
 Result<void> set_clean_mark(const os::File& file);
 Result<void> clear_clean_mark(const os::File& file);
 
-// Whether the last process that had the pool open for writing has not closed it.
+// Whether the last process that had the pool open for writing may not have closed it.
 bool was_left_open(const std::filesystem::path& path);
 // Clears that flag. libpmemobj then accepts a changed count of the device's unsafe shutdowns.
 Result<void> clear_open_flag(const os::File& file);

@@ -160,7 +160,8 @@ void Regions::File::reload_unless_closed() const {
 void Regions::File::prevent_stale_blocks() const {
     const os::File whole(file.descriptor(), file.path());
     if (!is_persistent_memory && os::may_expose_stale_blocks(whole, os::Overlay::as_ext4))
-        value_of(os::write_reserved_blocks_directly(whole, {0, file_bytes_for(stated_bytes)}));
+        value_of(os::write_reserved_blocks_directly(
+            whole, value_of(os::open_for_direct_writes(whole)), {0, file_bytes_for(stated_bytes)}));
 }
 
 // Other errors of madvise say nothing about the disk.
