@@ -31,6 +31,11 @@ Error explain_lock_failure(Error error, const std::filesystem::path& path) {
     return error;
 }
 
+bool has_grown(const Probed& probed) {
+    return !probed.is_dax_device &&
+           (probed.superblock.incompatible_features & format::kGrownFeature) != 0;
+}
+
 }  // namespace
 
 struct Pool::Impl {
@@ -318,8 +323,10 @@ Result<Probed> Pool::Impl::probe_and_map(std::unique_ptr<PoolLock>& lock,
     const os::File file = lock->file();
     auto probed = probe(path, file.descriptor(), Lanes::left_to_caller);
     if (!probed) return probed;
-    // An interrupted growth is taken back.
+    // An interrupted growth is taken back, or completed if it has gone too far for that.
     auto done = probed->is_longer && !read_only ? file.resize(probed->file_bytes) : Result<void>();
+    if (done && !read_only && has_grown(*probed) && check_tested_layout(file))
+        done = extend_heap(file, whole_pages_of(probed->file_bytes));
     if (done && !probed->is_dax_device)
         done = (read_only ? check_space_to_read : allocate_blocks)(file, probed->file_bytes);
     if (!done) return fail(std::move(done.error()));

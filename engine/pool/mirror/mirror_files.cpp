@@ -127,8 +127,9 @@ std::optional<Difference> check_pmemobj_bytes(const std::filesystem::path& pool,
     const os::File other = os::File::open_quietly(mirror);
     const auto probed = probe(mirror, other.descriptor());
     if (!probed) return as_difference(Side::mirror, probed.error());
-    const auto range = probed->is_longer ? heap_size_range()
-                                         : first_difference(os::File::open_quietly(pool), other);
+    const auto range = probed->is_longer || probed->heap_lags
+                           ? heap_size_range()
+                           : first_difference(os::File::open_quietly(pool), other);
     if (!range) return std::nullopt;
     return Difference{Side::mirror, *range,
                       range == heap_size_range() ? kOutdated : kCorruptPmemobj};

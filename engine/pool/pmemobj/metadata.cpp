@@ -47,6 +47,27 @@ Result<void> write_clean_mark(const os::File& file, uint64_t mark) {
     return file.write_through(kCleanMarkOffset, std::as_bytes(std::span(&mark, 1)));
 }
 
+// The new block begins where the chain of blocks ends, which may be before the end of the zone.
+Result<void> extend_zone(const os::File& file, uint64_t offset, uint32_t chunks) {
+    const auto zone = file.read_value<ZoneHeader>(offset);
+    if (!zone) return os::failed_to("read", file.path(), EIO);
+    if (zone->magic == 0) return {};
+    const auto place_of = [&](uint32_t chunk) {
+        return offset + sizeof(ZoneHeader) + chunk * sizeof(ChunkHeader);
+    };
+    uint32_t end = 0;
+    while (end < zone->chunks) {
+        const auto block = file.read_value<ChunkHeader>(place_of(end));
+        if (!block) return os::failed_to("read", file.path(), EIO);
+        if (block->chunks == 0) break;
+        end += block->chunks;
+    }
+    if (end >= chunks) return {};
+    return file.write_durably(place_of(end), ChunkHeader{kUsedChunk, 0, chunks - end})
+        .and_then(
+            [&] { return file.write_durably(offset + offsetof(ZoneHeader, chunks), chunks); });
+}
+
 }  // namespace
 
 Result<void> check_tested_layout(const os::File& file) {
@@ -166,17 +187,12 @@ uint64_t without_empty_zone(uint64_t file_bytes) {
 // After a crash before the zone's header is written, libpmemobj adds the chunks itself, as free
 // ones. That is harmless, because nothing is ever allocated in a pool after its creation.
 Result<void> extend_heap(const os::File& file, uint64_t file_bytes) {
-    auto done = file.write_durably(kHeapBytesOffset, file_bytes - kHeapOffset);
+    Result<void> done;
+    if (file.read_value<uint64_t>(kHeapBytesOffset) != file_bytes - kHeapOffset)
+        done = file.write_durably(kHeapBytesOffset, file_bytes - kHeapOffset);
     for (uint64_t at = kFirstZoneOffset; done && at + kZoneHeadersBytes < file_bytes;
-         at += kZoneBytes) {
-        const auto zone = file.read_value<ZoneHeader>(at);
-        if (!zone) return os::failed_to("read", file.path(), EIO);
-        const uint32_t chunks = chunks_in(file_bytes - at);
-        if (zone->magic == 0 || zone->chunks >= chunks) continue;
-        const ChunkHeader added{kUsedChunk, 0, chunks - zone->chunks};
-        done = file.write_durably(at + sizeof *zone + zone->chunks * sizeof added, added);
-        if (done) done = file.write_durably(at + offsetof(ZoneHeader, chunks), chunks);
-    }
+         at += kZoneBytes)
+        done = extend_zone(file, at, chunks_in(file_bytes - at));
     return done;
 }
 

@@ -53,7 +53,7 @@ std::vector<ByteRange> data_of_zones(uint64_t file_bytes);
 uint64_t without_empty_zone(uint64_t file_bytes);
 // libpmemobj cannot grow a pool of one file. This makes its heap end at `file_bytes`, where the
 // file ends, and marks the new chunks of the last zone in use as allocated. Further zones stay
-// unused. libpmemobj may have the pool open.
+// unused. libpmemobj may have the pool open. It writes only what is missing.
 Result<void> extend_heap(const os::File& file, uint64_t file_bytes);
 
 }  // namespace cinnabar::pool

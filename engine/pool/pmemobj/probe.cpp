@@ -8,6 +8,7 @@
 
 #include "base/crc32c.hpp"
 #include "base/escape.hpp"
+#include "base/system_page.hpp"
 #include "format/codec.hpp"
 #include "medium/domain.hpp"
 #include "os/dax.hpp"
@@ -67,6 +68,11 @@ class Prober {
                              const std::string& predicate);
     tl::unexpected<Error> refuse_cut(const std::string& says);
     Result<void> check_heap(const PmemobjDescriptor& descriptor);
+    Result<std::optional<ByteRange>> find_damaged_chunk(uint64_t heap_offset, uint64_t heap_bytes,
+                                                        bool has_grown) {
+        const auto read_at = [this](auto... arguments) { return read(arguments...); };
+        return pool::find_damaged_chunk(read_at, heap_offset, heap_bytes, has_grown);
+    }
     Result<void> check_lanes(const PmemobjDescriptor& descriptor);
     Result<void> locate_catalogue();
     Result<void> read_superblock();
@@ -220,7 +226,8 @@ tl::unexpected<Error> Prober::refuse_cut(const std::string& says) {
 }
 
 // libpmemobj keeps no sum of the heap's size, and dies of a wrong one. A growth that was
-// interrupted has made only the file longer.
+// interrupted has made only the file longer. Release 0.5.0 could miss that the write of the size
+// had failed, and took the later steps all the same.
 Result<void> Prober::check_heap(const PmemobjDescriptor& descriptor) {
     const uint64_t file_bytes = found_.file_bytes;
     const uint64_t end = descriptor.heap_offset + descriptor.heap_bytes;
@@ -233,12 +240,15 @@ Result<void> Prober::check_heap(const PmemobjDescriptor& descriptor) {
     }
     const auto found = search_catalogue(file_);
     if (!found || (found->superblock.incompatible_features & format::kGrownFeature) == 0 ||
-        end % format::kPageBytes != 0 || end < end_of_segments(found->superblock, 0))
+        end % format::kPageBytes != 0)
         return corrupt(kHeapBytesOffset, 8,
                        "its header says " + std::to_string(end) + " bytes, but it has " +
                            std::to_string(file_bytes));
-    found_.file_bytes = end;
-    found_.is_longer = true;
+    const auto damaged = find_damaged_chunk(descriptor.heap_offset, descriptor.heap_bytes, true);
+    if (!damaged) return fail(damaged.error());
+    found_.heap_lags = *damaged || end < end_of_segments(found->superblock, 0);
+    found_.is_longer = !found_.heap_lags;
+    found_.file_bytes = found_.heap_lags ? whole_pages_of(file_bytes) : end;
     return {};
 }
 
@@ -290,7 +300,6 @@ Result<void> Prober::locate_catalogue() {
     found_.catalogue_offset =
         (catalogue.offset + format::kPageBytes - 1) / format::kPageBytes * format::kPageBytes;
     if (auto done = check_lanes(descriptor); !done) return done;
-    const auto read_at = [this](auto... arguments) { return read(arguments...); };
     const auto catalogue_bytes = std::make_unique<format::Catalogue>();
     if (auto done =
             read(found_.catalogue_offset, catalogue_bytes.get(), kCopyBOffset + sizeof(Superblock));
@@ -298,8 +307,9 @@ Result<void> Prober::locate_catalogue() {
         return done;
     const bool has_grown = (format::superblock_of(*catalogue_bytes).incompatible_features &
                             format::kGrownFeature) != 0;
-    const auto damaged =
-        find_damaged_chunk(read_at, heap_offset_, descriptor.heap_bytes, has_grown);
+    const uint64_t heap_bytes =
+        found_.heap_lags ? found_.file_bytes - heap_offset_ : descriptor.heap_bytes;
+    const auto damaged = find_damaged_chunk(heap_offset_, heap_bytes, has_grown);
     if (!damaged) return fail(damaged.error());
     if (*damaged)
         return corrupt((*damaged)->offset_bytes, (*damaged)->length_bytes, "libpmemobj's heap");
