@@ -180,6 +180,7 @@ void Pool::Impl::lay_out(const Probed& probed) {
     file_bytes = probed.file_bytes;
     space = space_of(superblock, pool->base(), probed.catalogue_offset);
     if (!read_only) space.unmap_pages = os::unmap_pages;
+    space.is_on_disk = probed.can_sync_fail;
     if (probed.can_sync_fail) space.read_ahead = os::read_ahead;
 }
 

@@ -44,6 +44,8 @@ struct Space {
     const std::byte* uncorrected = nullptr;
     // As os::read_ahead. May be null.
     void (*read_ahead)(const std::byte* from, uint64_t length) = nullptr;
+    // A page that has left the memory must be read from a disk, and raises SIGBUS if that fails.
+    bool is_on_disk = false;
 
     uint64_t span() const { return format::frame_space(segment_bytes); }  // LSNs per segment.
 

@@ -88,14 +88,23 @@ void ReadOnlyStream::step_over_forced_frames(const pool::Space& space,
     }
 }
 
-// A head counts only if the writer has not reused its segment while it was read.
+// A head counts only if the writer has not reused its segment while it was read. On a disk, a head
+// may have left the memory. Probing all heads of a large pool takes long, so that is repeated only
+// after ten times as long, or when the pool has grown.
 void ReadOnlyStream::read_chain(const pool::Space& space) const {
+    const auto start = std::chrono::steady_clock::now();
+    const bool probes = space.mirror != nullptr ||
+                        (space.is_on_disk && (start >= probed_heads_.until ||
+                                              space.segments.size() != probed_heads_.count));
+    has_unreadable_head_ = false;
     std::vector<SegmentHead> heads;
     const auto read = [&](uint32_t segment, pool::Side side) {
         const std::byte* const base = space.in(side, space.offset_of(space.segments[segment]));
-        if (space.mirror != nullptr &&
-            !space.unreadable_in(base, format::kFramesOffset + format::kLineBytes).empty())
+        if (probes &&
+            !space.unreadable_in(base, format::kFramesOffset + format::kLineBytes).empty()) {
+            has_unreadable_head_ = true;
             return;
+        }
         format::LinkPayload link;  // Most segments may be of other streams, and need no checksum.
         std::memcpy(&link, base + format::kFramesOffset + format::kHeaderBytes, sizeof link);
         if (link.stream != number()) return;
@@ -111,6 +120,9 @@ void ReadOnlyStream::read_chain(const pool::Space& space) const {
         if (space.mirror != nullptr) read(segment, pool::Side::mirror);
     }
     chain_ = std::move(chains_of(heads, span())[number()]);
+    if (!probes) return;
+    const auto end = std::chrono::steady_clock::now();
+    probed_heads_ = {has_unreadable_head_ ? 0 : space.segments.size(), end + 10 * (end - start)};
 }
 
 std::optional<format::SegmentLife> ReadOnlyStream::find(const pool::Space& space,
@@ -119,7 +131,9 @@ std::optional<format::SegmentLife> ReadOnlyStream::find(const pool::Space& space
     if (found == chain_.end() || found->second.segment >= space.segments.size()) return {};
     auto life =
         life_of(space, found->second.segment, found->second.id().generation, ordinal * span());
-    if (pool_.has_writer() && !is_current(life)) return {};
+    if (!pool_.has_writer()) return life;
+    if (space.is_on_disk) life.unreadable = space.unreadable_in(life.base, format::kFramesOffset);
+    if (!is_current(life)) return {};
     return life;
 }
 
@@ -158,6 +172,10 @@ Error ReadOnlyStream::missing(uint64_t lsn) const {
         return about_lsn(Errc::below_low_water, lsn, name(),
                          "was released before it was read; read from the low-water mark " +
                              std::to_string(mark) + " on");
+    if (has_unreadable_head_ && pool_.has_writer())
+        return about_lsn(Errc::io, lsn, name(),
+                         "cannot be found, because the header of a segment cannot be read; repair "
+                         "the device or mount its file system again, and open the log again");
     return {Errc::corrupt,
             words_of(Hole{{lsn}}.as_damage(name())) + "; a check lists all corruption", Lsn{lsn},
             std::nullopt};

@@ -71,9 +71,17 @@ class ReadOnlyStream final : public ReadableStream {
     void sleep_unless_above(uint64_t lsn, std::chrono::nanoseconds timeout) const;
     Error missing(uint64_t lsn) const;
 
+    // So many heads count as readable until that time.
+    struct ProbedHeads {
+        size_t count = 0;
+        std::chrono::steady_clock::time_point until = {};
+    };
+
     const ReadOnlyPool& pool_;
     mutable std::mutex mutex_;
     mutable Chain chain_;  // Any entry may be out of date.
+    mutable ProbedHeads probed_heads_;
+    mutable std::atomic<bool> has_unreadable_head_{false};
     mutable std::atomic<bool> is_removed_{false};
     mutable std::atomic<uint64_t> mark_{0};
     mutable std::atomic<uint64_t> end_{0};

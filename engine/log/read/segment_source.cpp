@@ -36,6 +36,7 @@ Segment SegmentSource::in_pool(SegmentId id, uint64_t base_lsn) const {
     Segment segment{life_of(space_, id.segment, id.generation, base_lsn)};
     segment.file_offset = space_.offset_of(segment.life.base);
     segment.life.unreadable = space_.unreadable_in(segment.life.base, space_.segment_bytes);
+    segment.is_on_disk = space_.is_on_disk;
     return segment;
 }
 

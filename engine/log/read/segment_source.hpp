@@ -44,6 +44,7 @@ struct Segment {
     // If the mirror has supplied frames, `life` describes this copy, and `stored` the pool's bytes.
     std::shared_ptr<const std::vector<std::byte>> copy = {};
     std::optional<format::SegmentLife> stored = {};
+    bool is_on_disk = false;  // It is in the pool, and as Space::is_on_disk.
 
     bool is_watched() const { return truncations != nullptr; }
     // Ask these after reading. What was read is void if either is true.

@@ -29,6 +29,7 @@
 
 #include "log/read/segment_source.hpp"
 #include "log/write/pool_medium.hpp"
+#include "os/mapping.hpp"
 
 namespace cinnabar::log {
 
@@ -285,7 +286,7 @@ class SegmentPool {
             } else if (batch.ids.front().generation == 0) {
                 done = give_generations(batch, maintenance);
             } else if (batch.copies.empty()) {
-                secure_holding_headers(batch);
+                done = check_headers_readable(batch).map([&] { secure_holding_headers(batch); });
             } else {
                 write_header_copies(batch, maintenance);
             }
@@ -324,6 +325,17 @@ class SegmentPool {
             medium_.space().catalogue->generation_ceiling, ceiling, maintenance);
         if (raised) ceiling_ = ceiling;
         return raised;
+    }
+
+    Result<void> check_headers_readable(const Batch& batch) const {
+        for (const SegmentId& id : batch.ids)
+            if (medium_.space().is_on_disk &&
+                !os::find_unreadable(bases_[id.segment], format::kFramesOffset).empty())
+                return fail(Errc::io, "cannot read the header of segment " +
+                                          std::to_string(id.segment) +
+                                          "; repair the device or mount its file system again, "
+                                          "and open the log again");
+        return {};
     }
 
     // Chooses which copy of each header to store first. The other one has to be durable before.

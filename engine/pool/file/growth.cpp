@@ -86,6 +86,7 @@ Result<Grown> Growth::add_segments(const Space& present, uint64_t file_bytes) {
     space.catalogue = present.catalogue;
     space.earlier_mappings = earlier_;
     space.find_unreadable = present.find_unreadable;
+    space.is_on_disk = present.is_on_disk;
     std::ranges::copy(present.segments, space.segments.begin());
     return Grown{std::make_shared<const Space>(std::move(space)), superblock, file_bytes,
                  last_.size()};

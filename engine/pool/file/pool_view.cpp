@@ -76,7 +76,17 @@ Result<std::shared_ptr<PoolView>> PoolView::open(const std::filesystem::path& pa
             return fail(std::move(done.error()));
     if (view->pairing_ && view->pairing_->error)
         view->notes_.push_back(view->pairing_->error->message);
-    return check_catalogue_readable(*view->space_, quoted(view->path_)).map([&] { return view; });
+    return check_catalogue_readable(*view->space_, quoted(view->path_)).map([&] {
+        view->lock_watched_pages();
+        return view;
+    });
+}
+
+// A reader looks at these all the time, and cannot afford to probe them.
+void PoolView::lock_watched_pages() {
+    if (!space_->is_on_disk) return;
+    locked_run_id_.emplace(file_, ByteRange{run_id_offset(), sizeof(uint64_t)});
+    locked_catalogue_.emplace(file_, ByteRange{catalogue_offset_, sizeof(format::Catalogue)});
 }
 
 // libpmemobj's bytes are not needed for reading, if the mirror shows that this is a sound pool.
@@ -194,6 +204,8 @@ Result<void> PoolView::map(const format::Superblock& superblock, uint64_t file_b
     space.find_unreadable = medium_.file_system == "tmpfs" && !uses_mirror()
                                 ? os::find_unreadable
                                 : os::read_ahead_and_probe;
+    space.is_on_disk = (medium_.domain == Domain::page || medium_.emulated) &&
+                       !os::FileSystem{medium_.file_system}.is_in_memory();
     if (uses_mirror()) space.mirror = mirror_mappings_.back()->base();
     if (is_private) space.uncorrected = head_;
     if (!is_private) space.unmap_pages = os::unmap_pages;
@@ -262,6 +274,8 @@ Result<void> PoolView::check_not_replaced(bool needs_name) const {
 Result<void> PoolView::close() {
     const bool has_shrunk =
         !uses_mirror() && file_.status() && file_.size() < end_of_segments(superblock_, 0);
+    locked_run_id_.reset();
+    locked_catalogue_.reset();
     mappings_.clear();
     mirror_mappings_.clear();
     file_ = mirror_file_ = {};

@@ -57,6 +57,7 @@ class PoolView {
     bool uses_mirror() const { return pairing_ && !pairing_->error; }
     Result<void> map_despite(Error error, const OpenOptions& options);
     Result<void> correct_from_mirror(Scope scope);
+    void lock_watched_pages();
     Result<void> try_open(const OpenOptions& options);
     Result<void> inspect(const OpenOptions& options);
     Result<void> probe_and_map(const OpenOptions& options);
@@ -75,6 +76,7 @@ class PoolView {
     std::optional<uint64_t> first_run_id_;  // Empty if its page cannot be read.
     const std::byte* head_ = nullptr;       // The start of the first mapping.
     uint64_t catalogue_offset_ = 0;
+    std::optional<os::LockedPages> locked_run_id_, locked_catalogue_;
 
     mutable std::mutex mutex_;
     std::vector<std::unique_ptr<os::Mapping>> mappings_;
