@@ -11,7 +11,7 @@
 namespace cinnabar {
 
 inline constexpr const char* kMemoryAdvice =
-    "; free some memory, or raise the limit (ulimit -v, ulimit -d)";
+    "; free some memory, or raise the limit (ulimit -v, ulimit -d, or ulimit -l after mlockall)";
 inline constexpr const char* kDescriptorAdvice =
     "; close some files, or raise the limit of file descriptors (ulimit -n)";
 
@@ -30,7 +30,7 @@ auto catch_refusal(const char* doing, const Body& body) -> decltype(body()) {
         return fail(Errc::no_resource,
                     std::string("cannot ") + doing +
                         ": the system refuses another thread; raise the limit of processes (ulimit "
-                        "-u, pids.max) or of memory (ulimit -v)");
+                        "-u, pids.max) or of memory (ulimit -v, or ulimit -l after mlockall)");
     }
 }
 

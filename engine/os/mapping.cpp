@@ -60,10 +60,22 @@ bool are_new_mappings_locked() {
     return is_so;
 }
 
+// A locked mapping must fit RLIMIT_MEMLOCK. So it begins as one page, and grows once it is
+// unlocked.
+void* map_beyond_limit(uint64_t bytes, int flags, int descriptor) {
+    void* const page = ::mmap(nullptr, 1, PROT_NONE, flags, descriptor, 0);
+    if (page == MAP_FAILED) return page;
+    unlock_if_locked({static_cast<std::byte*>(page), 1});
+    void* const base = ::mremap(page, 1, bytes, MREMAP_MAYMOVE);
+    if (base == MAP_FAILED) ::munmap(page, 1);
+    return base;
+}
+
 // The kernel does not fill a locked mapping that allows no access.
 void* map_unlocked(uint64_t bytes, int protection, int flags, int descriptor) {
     if (!are_new_mappings_locked()) return ::mmap(nullptr, bytes, protection, flags, descriptor, 0);
-    void* const base = ::mmap(nullptr, bytes, PROT_NONE, flags, descriptor, 0);
+    void* base = ::mmap(nullptr, bytes, PROT_NONE, flags, descriptor, 0);
+    if (base == MAP_FAILED && errno == EAGAIN) base = map_beyond_limit(bytes, flags, descriptor);
     if (base == MAP_FAILED) return base;
     unlock_if_locked({static_cast<std::byte*>(base), bytes});
     if (::mprotect(base, bytes, protection) == 0) return base;
@@ -91,7 +103,8 @@ Result<std::unique_ptr<Mapping>> Mapping::map(const File& file, Access access, u
         if (asked > system_page_bytes()) mapping->known_.know(file.path(), base, bytes);
         return mapping;
     }
-    return failed_to("map", file.path());
+    // EAGAIN means that the mapping would have been locked, beyond the limit.
+    return failed_to("map", file.path(), errno == EAGAIN ? ENOMEM : errno);
 }
 
 Mapping::Mapping(std::filesystem::path path, Access access)

@@ -329,7 +329,8 @@ Result<Probed> Pool::Impl::probe_and_map(std::unique_ptr<PoolLock>& lock,
     if (done && !read_only && has_grown(*probed) && check_tested_layout(file))
         done = extend_heap(file, whole_pages_of(probed->file_bytes));
     if (done && !probed->is_dax_device)
-        done = (read_only ? check_space_to_read : allocate_blocks)(file, probed->file_bytes);
+        done = read_only ? check_space_to_read(file, probed->file_bytes)
+                         : allocate_blocks(file, probed->file_bytes, options.emulate);
     if (!done) return fail(std::move(done.error()));
 
     const os::ForkBarrier barrier;

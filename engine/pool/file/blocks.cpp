@@ -2,8 +2,10 @@
 
 #include <sys/statvfs.h>
 
+#include <utility>
 #include <vector>
 
+#include "medium/domain.hpp"
 #include "os/extents.hpp"
 #include "os/file_system.hpp"
 
@@ -75,9 +77,15 @@ Result<void> allocate_ranges(const os::File& file, int mode, const std::vector<B
 
 }  // namespace
 
-Result<void> allocate_blocks(const os::File& pool, uint64_t file_bytes) {
+Result<void> allocate_blocks(const os::File& pool, uint64_t file_bytes, Emulate emulate) {
     const auto listed = shortfall_by_extents(pool, file_bytes);
-    const Shortfall missing = listed ? *listed : shortfall_by_count(pool, file_bytes);
+    Shortfall missing = listed ? *listed : shortfall_by_count(pool, file_bytes);
+    if (!missing.shared.empty() && emulate == Emulate::no &&
+        medium::find_domain(pool.descriptor()) == Domain::page &&
+        (os::file_system_of(pool.descriptor()).copies_on_write() ||
+         !check_free_space(pool, missing.bytes)))
+        for (const ByteRange& range : std::exchange(missing.shared, {}))
+            missing.bytes -= range.length_bytes;
     return check_free_space(pool, missing.bytes)
         .and_then([&] { return allocate_ranges(pool, 0, missing.holes); })
         .and_then([&] { return allocate_ranges(pool, FALLOC_FL_UNSHARE_RANGE, missing.shared); });

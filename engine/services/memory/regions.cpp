@@ -365,9 +365,9 @@ void Regions::map(File& opened, const MemoryOptions& options) {
     if (!opened.shared) opened.shared = try_map(MAP_SHARED);
     if (!options.in_place) opened.copy = try_map(MAP_PRIVATE | MAP_NORESERVE);
     if (!opened.shared || (!options.in_place && !opened.copy))
-        throw_error(Errc::cannot_map,
-                    "cannot map the region " + in_quotes(opened.file.path()) +
-                        ": its file system or the address space does not allow it");
+        throw_error(Errc::cannot_map, "cannot map the region " + in_quotes(opened.file.path()) +
+                                          ": its file system or the address space does not allow "
+                                          "it, or else ulimit -l after mlockall");
 }
 
 void Regions::require_not_after(const Progress& logged) const {
