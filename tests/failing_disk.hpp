@@ -12,26 +12,34 @@
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <linux/fiemap.h>
-#include <linux/fsmap.h>
 #include <linux/loop.h>
 #include <sched.h>
 #include <spawn.h>
 #include <sys/ioctl.h>
+#include <sys/mman.h>
 #include <sys/mount.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/uio.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <filesystem>
+#include <fstream>
+#include <map>
 #include <string>
 #include <system_error>
 #include <utility>
 #include <vector>
 
+#include "disk_blocks.hpp"
+
 namespace cinnabar {
 
-// The parameter is "ext4" or "xfs". The methods throw if the system refuses them.
+// The parameter is "ext4", "ext4_no_journal", "xfs" or "btrfs". The methods throw if the system
+// refuses them.
 class FailingDiskTest : public testing::TestWithParam<std::string> {
   public:
     ~FailingDiskTest() override {
@@ -45,20 +53,30 @@ class FailingDiskTest : public testing::TestWithParam<std::string> {
     }
 
   protected:
+    static constexpr uint64_t kBlockBytes = 4096;
+
     void SetUp() override {
         try {
             make_disk();
         } catch (const std::system_error& error) {
-            GTEST_SKIP() << "this test needs root, a loop device and mkfs." << GetParam() << ": "
+            GTEST_SKIP() << "this test needs root, a loop device and mkfs." << type() << ": "
                          << error.what();
         }
     }
 
-    // A subclass may override this. XFS needs 300 MiB, and gets at least that.
+    // A subclass may override this. XFS and btrfs get at least 300 MiB.
     virtual uint64_t disk_bytes() const { return uint64_t{128} << 20; }
 
     // The root of the file system.
     std::filesystem::path path() const { return folder_ / "mount"; }
+
+    // Returns whether a write is on its way to the device.
+    bool is_writing() const {
+        int reads = 0, writes = 0;
+        std::ifstream("/sys/block" / std::filesystem::path(device_path_).filename() / "inflight") >>
+            reads >> writes;
+        return writes > 0;
+    }
 
     // The device rejects every read and write at once. If the file system writes its journal
     // meanwhile, it stops working until remount().
@@ -71,13 +89,13 @@ class FailingDiskTest : public testing::TestWithParam<std::string> {
     // Affects the blocks that the file has reserved and never written.
     void fail_unwritten_blocks(const std::filesystem::path& file) {
         prepare_holes();
-        punch(blocks_of(file, FIEMAP_EXTENT_UNWRITTEN, 0));
+        punch(disk_blocks::blocks_of(file, FIEMAP_EXTENT_UNWRITTEN, 0));
     }
     // Affects all blocks of the file from an offset on. Until heal(), the device reads as zeros
     // there.
     void fail_blocks(const std::filesystem::path& file, uint64_t from_offset = 0) {
         prepare_holes();
-        const std::vector<Range> ranges = blocks_of(file, 0, from_offset);
+        const std::vector<Range> ranges = disk_blocks::blocks_of(file, 0, from_offset);
         for (const Range& range : ranges) {
             std::string& bytes = saved_.emplace_back(range.offset, std::string()).second;
             bytes.resize(range.bytes);
@@ -85,23 +103,77 @@ class FailingDiskTest : public testing::TestWithParam<std::string> {
         }
         punch(ranges);
     }
-    // Affects the blocks that are free now, and thus the data of new files.
+    // Affects the blocks that are free now, and thus the data of new files. Not for btrfs.
     void fail_free_blocks() {
         // ext4 would put small files into blocks that it has set aside and does not list as free.
-        if (!is_xfs()) {
+        if (type() == "ext4") {
             const auto settings = "/sys/fs/ext4" / std::filesystem::path(device_path_).filename();
             check(::write(Descriptor(settings / "mb_stream_req", O_WRONLY).number, "0", 1), "tune");
         }
         prepare_holes();
-        punch(free_blocks());
+        punch(disk_blocks::free_blocks(path()));
     }
 
-    // Ends every kind of failure. The page cache stays as it is.
+    // The next three work while other processes write, and sync nothing. They cannot be combined
+    // with the three above.
+
+    // Call this once before fail_block(), and again after heal(). It takes milliseconds.
+    void prepare_block_failures() const {
+        check(::fallocate(image_.number, 0, 0, static_cast<off_t>(image_bytes_)), "fill the image");
+        punch({});
+    }
+    // Makes the writes of one block of the file fail, unless a write races with this call. Until
+    // heal() the device reads as zeros there, so this first brings the block into the page cache.
+    // btrfs writes to that block again only after overwrite_in_place().
+    void fail_block(const std::filesystem::path& file, uint64_t block) {
+        char byte = 0;
+        const uint64_t offset = block * kBlockBytes;
+        check(::pread(Descriptor(file, O_RDONLY).number, &byte, 1, static_cast<off_t>(offset)),
+              "read " + file.string());
+        const std::vector<Range> ranges = disk_blocks::blocks_of(file, 0, offset, 1);
+        if (!ranges.empty() && !is_saved(ranges[0].offset)) save_and_punch(ranges[0].offset);
+    }
+    // Lets the writes of those blocks succeed again.
+    void accept_writes() const { ::unlink((folder_ / "filler").c_str()); }
+
+    // btrfs will not copy on write the files that are created in this folder. Others never do.
+    void overwrite_in_place(const std::filesystem::path& folder) const {
+        int no_copy_on_write = 0x00800000;  // FS_NOCOW_FL, for FS_IOC_SETFLAGS
+        if (type() == "btrfs")
+            check(
+                ::ioctl(Descriptor(folder, O_RDONLY).number, _IOW('f', 2, long), &no_copy_on_write),
+                "disable copy-on-write");
+    }
+
+    // Stops the file system without writing its journal. It needs remount() then.
+    void shut_down() {
+        needs_check_ = !has_journal();
+        const Descriptor root(path(), O_RDONLY);
+        uint32_t without_flush = 2;
+        const int result = ::ioctl(root.number, _IOR('X', 125, uint32_t), &without_flush);
+        if (result == 0 || type() != "btrfs") return check(result, "shut the file system down");
+        // Most kernels lack that request for btrfs. It stops when it cannot commit a transaction.
+        reject_writes();
+        ::futimens(root.number, nullptr);
+        ::syncfs(root.number);
+        limit_device(0);
+    }
+
+    // Gives all free space of the file system to a new file. Remove the file to get it back.
+    static void fill_with(const std::filesystem::path& file) {
+        const Descriptor opened(file, O_WRONLY | O_CREAT);
+        off_t end = 0;
+        for (off_t bytes = off_t{64} << 20; bytes >= off_t{kBlockBytes}; bytes /= 4)
+            while (::fallocate(opened.number, 0, end, bytes) == 0) end += bytes;
+    }
+
+    // Ends every failure of the device. The page cache stays as it is.
     void heal() {
-        ::unlink((folder_ / "filler").c_str());
+        accept_writes();
         for (const auto& [offset, bytes] : saved_)
             check(::pwrite(image_.number, bytes.data(), bytes.size(), offset), "write");
         saved_.clear();
+        restore_single_blocks();
         has_holes_ = false;
         limit_device(0);
     }
@@ -115,42 +187,24 @@ class FailingDiskTest : public testing::TestWithParam<std::string> {
         fiemap request = {};
         request.fm_length = FIEMAP_MAX_OFFSET;
         request.fm_flags = FIEMAP_FLAG_SYNC;
-        ::ioctl(opened.number, kFiemapRequest, &request);
+        ::ioctl(opened.number, disk_blocks::kFiemapRequest, &request);
     }
 
     // Heals the disk and empties the cache. All files must be closed and unmapped.
     void remount() {
         heal();
         check(::umount(path().c_str()), "unmount");
+        // Exit code 1 means that e2fsck has corrected something.
+        if (std::exchange(needs_check_, false)) run_tool("e2fsck -fy", device_path_, 1);
         mount();
     }
 
   private:
-    static constexpr uint64_t kBlockBytes = 4096;
-    // <linux/fs.h> has this number, but conflicts with <sys/mount.h> in some versions of glibc.
-    static constexpr unsigned long kFiemapRequest = _IOWR('f', 11, fiemap);
-
-    struct Range {
-        off_t offset;
-        size_t bytes;
-    };
-
-    struct Descriptor {
-        Descriptor() = default;
-        Descriptor(const std::filesystem::path& file, int flags) { open(file, flags); }
-        Descriptor(const Descriptor&) = delete;
-        Descriptor& operator=(const Descriptor&) = delete;
-        ~Descriptor() { ::close(number); }
-        void open(const std::filesystem::path& file, int flags) {
-            ::close(number);
-            number = ::open(file.c_str(), flags | O_CLOEXEC, 0600);
-            check(number, "open " + file.string());
-        }
-        int number = -1;
-    };
+    using Descriptor = disk_blocks::Descriptor;
+    using Range = disk_blocks::Range;
 
     static void check(int64_t result, const std::string& action) {
-        if (result < 0) throw std::system_error(errno, std::generic_category(), action);
+        disk_blocks::check(result, action);
     }
 
     void make_disk() {
@@ -162,7 +216,7 @@ class FailingDiskTest : public testing::TestWithParam<std::string> {
         std::string folder = std::filesystem::temp_directory_path() / "cinnabar-disk.XXXXXX";
         check(::mkdtemp(folder.data()) == nullptr ? -1 : 0, "create " + folder);
         folder_ = folder;
-        image_bytes_ = std::max(disk_bytes(), uint64_t{is_xfs() ? 300U : 0U} << 20);
+        image_bytes_ = std::max(disk_bytes(), uint64_t{type() == "ext4" ? 0U : 300U} << 20);
         const std::string size = "huge=never,size=" + std::to_string(image_bytes_ + kBlockBytes);
         if (::mount("none", folder.c_str(), "tmpfs", 0, size.c_str()) != 0)
             check(::mount("none", folder.c_str(), "tmpfs", 0, &size[size.find("size")]), "mount");
@@ -174,20 +228,27 @@ class FailingDiskTest : public testing::TestWithParam<std::string> {
         mount();
     }
 
-    bool is_xfs() const { return GetParam() == "xfs"; }
+    bool has_journal() const { return GetParam() != "ext4_no_journal"; }
+    std::string type() const { return has_journal() ? GetParam() : "ext4"; }
 
     void make_file_system() const {
-        const std::string options = is_xfs() ? "" : " -b 4096 -E lazy_itable_init=0";
-        std::string script = "PATH=$PATH:/usr/sbin:/sbin; mkfs." + GetParam() + " -q" + options +
-                             " \"$0\" > /dev/null";
-        std::string shell = "/bin/sh", flag = "-c", image = folder_ / "image";
-        const std::vector<char*> words = {shell.data(), flag.data(), script.data(), image.data(),
+        std::string command = "mkfs." + type() + " -q";
+        if (type() == "ext4") command += " -b 4096 -E lazy_itable_init=0";
+        if (!has_journal()) command += " -O ^has_journal";
+        run_tool(command, folder_ / "image");
+    }
+
+    static void run_tool(const std::string& command, std::string file, int exit_code_max = 0) {
+        std::string script = "PATH=$PATH:/usr/sbin:/sbin; " + command + " \"$0\" > /dev/null 2>&1";
+        std::string shell = "/bin/sh", flag = "-c";
+        const std::vector<char*> words = {shell.data(), flag.data(), script.data(), file.data(),
                                           nullptr};
         pid_t child = 0;
         int status = 0;
         errno = ::posix_spawn(&child, shell.c_str(), nullptr, nullptr, words.data(), environ);
-        check(errno == 0 ? ::waitpid(child, &status, 0) : -1, "run mkfs");
-        if (status != 0) throw std::system_error(ENOEXEC, std::generic_category(), "run mkfs");
+        check(errno == 0 ? ::waitpid(child, &status, 0) : -1, "run " + command);
+        if (!WIFEXITED(status) || WEXITSTATUS(status) > exit_code_max)
+            throw std::system_error(ENOEXEC, std::generic_category(), "run " + command);
     }
 
     // Another process may take the free device first.
@@ -209,10 +270,13 @@ class FailingDiskTest : public testing::TestWithParam<std::string> {
         }
     }
 
-    // ext4 must not write its journal on a timer while the device rejects writes.
+    // ext4 must not write its journal on a timer while the device rejects writes. A discard by
+    // btrfs would make holes in the image.
     void mount() const {
-        check(::mount(device_path_.c_str(), path().c_str(), GetParam().c_str(), MS_NOATIME,
-                      is_xfs() ? "nouuid" : "commit=600"),
+        const char* options = has_journal() ? "commit=600" : "";
+        if (type() == "xfs") options = "nouuid";
+        if (type() == "btrfs") options = "commit=300,nodiscard";
+        check(::mount(device_path_.c_str(), path().c_str(), type().c_str(), MS_NOATIME, options),
               "mount " + device_path_);
     }
 
@@ -243,47 +307,37 @@ class FailingDiskTest : public testing::TestWithParam<std::string> {
         const off_t end = ::lseek(filler.number, 0, SEEK_END);
         const auto bytes = static_cast<off_t>(space.f_bfree * space.f_frsize);
         check(::ftruncate(filler.number, end + bytes), "resize the filler");
-        check(::fallocate(filler.number, 0, end, bytes), "fill the tmpfs");
+        // A write of the device may have taken the memory first.
+        if (::fallocate(filler.number, 0, end, bytes) != 0 && errno != ENOSPC)
+            check(-1, "fill the tmpfs");
     }
 
-    static std::vector<Range> blocks_of(const std::filesystem::path& file, uint32_t flags,
-                                        uint64_t from_offset) {
-        constexpr uint32_t kExtentsMax = 4096;
-        std::vector<uint64_t> memory((sizeof(fiemap) + kExtentsMax * sizeof(fiemap_extent)) / 8);
-        auto* const map = reinterpret_cast<fiemap*>(memory.data());
-        map->fm_start = from_offset;
-        map->fm_length = FIEMAP_MAX_OFFSET - from_offset;
-        map->fm_extent_count = kExtentsMax;
-        check(::ioctl(Descriptor(file, O_RDONLY).number, kFiemapRequest, map),
-              "list the blocks of " + file.string());
-        std::vector<Range> ranges;
-        for (uint32_t index = 0; index < map->fm_mapped_extents; ++index) {
-            const fiemap_extent& extent = map->fm_extents[index];
-            if ((extent.fe_flags & (flags | FIEMAP_EXTENT_UNKNOWN)) != flags) continue;
-            const uint64_t skipped =
-                from_offset - std::min<uint64_t>(from_offset, extent.fe_logical);
-            ranges.push_back(
-                {static_cast<off_t>(extent.fe_physical + skipped), extent.fe_length - skipped});
-        }
-        return ranges;
+    bool is_saved(off_t offset) const { return single_blocks_.contains(offset); }
+
+    // A copy that is made before the punch could miss a write. So a pipe holds on to the page
+    // itself, and the copy is made when the page has left the image.
+    void save_and_punch(off_t offset) {
+        std::array<int, 2> ends = {};
+        check(::pipe2(ends.data(), O_CLOEXEC), "make a pipe");
+        Descriptor from_pipe, to_pipe;
+        from_pipe.number = ends[0];
+        to_pipe.number = ends[1];
+        void* const page =
+            ::mmap(nullptr, kBlockBytes, PROT_READ, MAP_SHARED, image_.number, offset);
+        check(page == MAP_FAILED ? -1 : 0, "map the image");
+        const iovec whole = {page, kBlockBytes};
+        check(::vmsplice(to_pipe.number, &whole, 1, 0), "hold a page of the image");
+        ::munmap(page, kBlockBytes);
+        punch({{offset, kBlockBytes}});
+        check(::read(from_pipe.number, single_blocks_[offset].data(), kBlockBytes), "save a block");
     }
 
-    std::vector<Range> free_blocks() const {
-        constexpr uint32_t kRecordsMax = 4096;
-        std::vector<uint64_t> memory(fsmap_sizeof(kRecordsMax) / 8);
-        auto* const map = reinterpret_cast<fsmap_head*>(memory.data());
-        map->fmh_count = kRecordsMax;
-        fsmap& last = map->fmh_keys[1];
-        last.fmr_device = last.fmr_flags = UINT32_MAX;
-        last.fmr_physical = last.fmr_owner = last.fmr_offset = UINT64_MAX;
-        check(::ioctl(Descriptor(path(), O_RDONLY).number, FS_IOC_GETFSMAP, map),
-              "list the free blocks");
-        std::vector<Range> ranges;
-        for (uint32_t index = 0; index < map->fmh_entries; ++index)
-            if (const fsmap& record = map->fmh_recs[index];
-                (record.fmr_flags & FMR_OF_SPECIAL_OWNER) != 0 && record.fmr_owner == FMR_OWN_FREE)
-                ranges.push_back({static_cast<off_t>(record.fmr_physical), record.fmr_length});
-        return ranges;
+    // A block that is no hole any more has been written since, and keeps that content.
+    void restore_single_blocks() {
+        for (const auto& [offset, bytes] : single_blocks_)
+            if (::lseek(image_.number, offset, SEEK_DATA) != offset)
+                check(::pwrite(image_.number, bytes.data(), bytes.size(), offset), "write");
+        single_blocks_.clear();
     }
 
     std::filesystem::path folder_;
@@ -292,9 +346,12 @@ class FailingDiskTest : public testing::TestWithParam<std::string> {
     std::string device_path_;
     bool has_holes_ = false;
     std::vector<std::pair<off_t, std::string>> saved_;  // What fail_blocks() has punched out.
+    std::map<off_t, std::array<char, kBlockBytes>> single_blocks_;  // The same for fail_block().
+    bool needs_check_ = false;
 };
 
 inline const auto kExt4AndXfs = testing::Values("ext4", "xfs");
+inline const auto kAllFileSystems = testing::Values("ext4", "ext4_no_journal", "xfs", "btrfs");
 
 inline std::string name_of_file_system(const testing::TestParamInfo<std::string>& info) {
     return info.param;
