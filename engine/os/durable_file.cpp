@@ -119,6 +119,12 @@ void give_to(const std::optional<Owner>& owner, const File& file) {
     if (owner) change_owner(file.descriptor(), owner->user, owner->group);
 }
 
+Result<std::optional<struct stat>> look_up(const std::filesystem::path& path) {
+    if (struct stat status = {}; ::stat(path.c_str(), &status) == 0) return status;
+    if (errno == ENOENT || errno == ENOTDIR) return std::nullopt;
+    return failed_to("examine", path);
+}
+
 // A file system that cannot sync a directory returns EINVAL.
 Result<void> sync_directory(const path& directory) {
     const Descriptor file = Descriptor::open(directory, O_RDONLY | O_DIRECTORY);

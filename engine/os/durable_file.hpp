@@ -17,6 +17,10 @@ std::optional<Owner> other_owner_of(const std::optional<struct stat>& file);
 // It does nothing on a file system without owners, or one that maps root to another user.
 void give_to(const std::optional<Owner>& owner, const File& file);
 
+// The status of a file, or nothing if it does not exist. It follows symbolic links. Unlike
+// status_of, it returns an error if it cannot tell, so it suits checks that protect data.
+Result<std::optional<struct stat>> look_up(const std::filesystem::path& path);
+
 Result<void> sync_directory(const std::filesystem::path& directory);
 
 // Writes the file as `temporary`, which is in the same directory, and then replaces `path`.

@@ -31,6 +31,15 @@ class Os : public testing::Test {
     fs::path folder_;
 };
 
+TEST_F(Os, ALookUpTellsAMissingFileFromAFailure) {
+    ASSERT_TRUE(write_number(folder_ / "file", 1));
+    fs::create_symlink("loop", folder_ / "loop");
+    EXPECT_EQ(look_up(folder_ / "file").value().value().st_size, 4);
+    EXPECT_FALSE(look_up(folder_ / "missing").value());
+    EXPECT_FALSE(look_up(folder_ / "file" / "below").value());
+    EXPECT_FALSE(look_up(folder_ / "loop").has_value());
+}
+
 TEST_F(Os, ACreationRemovesTheDraftsOfKilledCreatorsOnly) {
     const auto write_one = [](const fs::path& path) { return write_number(path, 1); };
     const pid_t child = ::fork();
