@@ -104,7 +104,7 @@ TEST_P(ArchiveOnFailingDisk, ARunIsStoredAfterTheFirstWriteOfTheFileHasFailed) {
         if (evicts) evict(folder() / "runs");
         must(archive.store_run(run_with_id(2)));
         remount();
-        EXPECT_TRUE(archive.read_runs().contains(2));
+        EXPECT_TRUE(must(archive.read_runs()).contains(2));
     }
 }
 
@@ -118,7 +118,8 @@ TEST_P(ArchiveOnFailingDisk, AFailedLineSpoilsNoEarlierRun) {
     evict(folder() / "runs");
     must(archive.store_run(run_with_id(3)));
     remount();
-    EXPECT_TRUE(archive.read_runs().contains(1) && archive.read_runs().contains(3));
+    const log::WriterRuns runs = must(archive.read_runs());
+    EXPECT_TRUE(runs.contains(1) && runs.contains(3));
 }
 
 TEST_P(ArchiveOnFailingDisk, AnOpenNotesThatItCouldNotStoreItsRun) {

@@ -224,6 +224,48 @@ TEST_P(Archived, AMissingOrCorruptSegmentIsAnError) {
     EXPECT_EQ(code_of(stream_->read(lsns_[0])), Errc::below_low_water);
 }
 
+TEST_P(Archived, ASegmentThatCannotBeComparedIsNeitherReplacedNorIgnored) {
+    Log twin = open_at(as_killed());
+    append(100);
+    must(log_->release(service_, lsns_.back()));
+    Stream its = must(twin.stream("s"));
+    const Lsn last = append_patterns(its, 500, 200, 900).back();
+    const std::vector<fs::path> files = segment_files();
+    for (const fs::path& file : files) {
+        fs::remove(file);
+        fs::create_symlink(file, file);
+    }
+    EXPECT_FALSE(twin.set_archive(archive_));
+    fs::remove(files.back());
+    std::ofstream(files.back()) << "corrupt";  // The check of the newest segment then passes.
+    const auto released = twin.release(service_, last);
+    ASSERT_FALSE(released);
+    EXPECT_PRED2(contains, released.error().message, files.front());
+    EXPECT_TRUE(fs::is_symlink(files.front()));
+    for (const fs::path& file : files)
+        if (fs::is_symlink(file)) fs::remove(file);
+    must(twin.release(service_, last));
+}
+
+TEST_P(Archived, UnreadableEndsOrRunsStopARestoreAndAreKept) {
+    append(1);
+    must(copy_pool(path_, folder_ / "backup"));
+    for (const fs::path& file : {archive_ / "ends", archive_ / "runs"}) {
+        fs::remove(file);
+        fs::create_symlink(file, file);
+        append(50);
+        must(log_->release(service_, lsns_.back()));
+        const auto notes = open_at(as_killed()).report().notes;
+        EXPECT_TRUE(std::ranges::any_of(notes, [&](auto& note) { return contains(note, file); }));
+        EXPECT_TRUE(fs::is_symlink(file));
+        const auto refused = restored({});
+        ASSERT_FALSE(refused) << file;
+        EXPECT_PRED2(contains, refused.error().message, file);
+        fs::remove(file);
+        must(restored({}));
+    }
+}
+
 TEST_P(Archived, AnotherPoolCannotUseIt) {
     append(5);
     must(Log::create(folder_ / "backup", {.pool_bytes = kPoolBytes, .segment_bytes = 4096}));

@@ -16,7 +16,6 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr const char* kOwnerFile = "pool-id";
 constexpr const char* kTablesFile = "tables";
 constexpr const char* kRunsFile = "runs";
 constexpr const char* kEndsFile = "ends";
@@ -65,12 +64,22 @@ Result<void> read_start(const fs::path& path, std::span<std::byte> to) {
                 quoted(path) + " of the archive is too short; restore it from a backup");
 }
 
-// Returns what can be read of the file.
-std::string read_whole(const fs::path& path) {
+// A missing file counts as empty.
+Result<std::string> read_whole(const fs::path& path) {
     constexpr uint64_t kBytesMax = uint64_t{1} << 30;
-    const os::File file = os::File::open_quietly(path);
-    std::string text(std::min(file.size(), kBytesMax), '\0');
-    text.resize(file.read(0, std::as_writable_bytes(std::span(text))).value_or(0));
+    std::string text;
+    const auto count = os::File::open(path).and_then([&](const os::File& file) -> Result<size_t> {
+        const auto status = file.status();
+        if (!status) return os::failed_to("examine", path);
+        text.resize(std::min(static_cast<uint64_t>(status->st_size), kBytesMax));
+        return file.read(0, std::as_writable_bytes(std::span(text)));
+    });
+    if (!count && count.error().code != Errc::not_found)
+        return fail(
+            count.error().code,
+            count.error().message +
+                ". If that file is lost, remove it; a restore then does without its checks");
+    text.resize(count.value_or(0));
     return text;
 }
 
@@ -190,7 +199,9 @@ Result<void> Archive::write_file(const fs::path& path, std::initializer_list<Byt
 Result<void> Archive::store(uint32_t stream, const format::SegmentLife& life, uint64_t end_lsn,
                             const Beginning& successor, uint64_t run) const {
     const fs::path path = path_of(stream, life.base_lsn);
-    if (const auto old = open(stream, life.base_lsn); old && !is_later_state_of(**old, life))
+    if (const auto old = open_to_compare(stream, life.base_lsn); !old)
+        return fail(old.error());
+    else if (*old && !is_later_state_of(**old, life))
         return fail(foreign(stream, life.base_lsn));
     SegmentFileHeader header{.pool = pool_,
                              .segment_bytes = life.segment_bytes,
@@ -219,7 +230,9 @@ Result<void> Archive::store_tables(const ArchivedTables& tables) const {
 Result<void> Archive::write_into(const char* name, std::optional<uint64_t> offset,
                                  Bytes bytes) const {
     const fs::path path = folder_ / name;
-    if (std::error_code ignored; !fs::exists(path, ignored))
+    const auto found = os::look_up(path);
+    if (!found) return fail(found.error());
+    if (!*found)
         if (auto made = write_file(path, {}); !made) return fail(std::move(made.error()));
     return os::File::open(path, O_WRONLY | O_NONBLOCK | O_NOFOLLOW | (offset ? 0 : O_APPEND))
         .and_then([&](const os::File& file) {
@@ -230,18 +243,21 @@ Result<void> Archive::write_into(const char* name, std::optional<uint64_t> offse
 // The newline comes first, so that a line that a crash has torn does not spoil the next. The write
 // of an earlier line to the same page may have failed, so the file is reloaded.
 Result<void> Archive::store_run(const WriterRun& run) const {
-    if (const auto file = os::File::open(folder_ / kRunsFile, O_RDWR | O_NONBLOCK | O_NOFOLLOW))
+    const auto file = os::File::open(folder_ / kRunsFile, O_RDWR | O_NONBLOCK | O_NOFOLLOW);
+    if (!file && file.error().code != Errc::not_found) return fail(file.error());
+    if (file)
         if (auto done = os::reload_from_device(*file); !done) return done;
     const std::string line = '\n' + run.line();
     return write_into(kRunsFile, {}, std::as_bytes(std::span(line)));
 }
 
 // A failed append leaves zeros in the place of its line, and of the newline before it.
-WriterRuns Archive::read_runs() const {
+Result<WriterRuns> Archive::read_runs() const {
     WriterRuns runs;
-    std::string text = read_whole(folder_ / kRunsFile);
-    std::ranges::replace(text, '\0', '\n');
-    std::istringstream lines(text);
+    auto text = read_whole(folder_ / kRunsFile);
+    if (!text) return fail(text.error());
+    std::ranges::replace(*text, '\0', '\n');
+    std::istringstream lines(*text);
     for (std::string line; std::getline(lines, line);)
         if (const auto run = WriterRun::from_line(line)) runs.emplace(run->id, *run);
     return runs;
@@ -252,12 +268,13 @@ void Archive::note_end(uint32_t stream, uint64_t end_lsn) const {
     std::ignore = write_into(kEndsFile, uint64_t{stream} * sizeof slot, bytes_of_value(slot));
 }
 
-StreamEnds Archive::read_ends() const {
+Result<StreamEnds> Archive::read_ends() const {
     StreamEnds ends;
-    const std::string bytes = read_whole(folder_ / kEndsFile);
+    const auto bytes = read_whole(folder_ / kEndsFile);
+    if (!bytes) return fail(bytes.error());
     format::RegisterSlot slot;
-    for (uint32_t stream = 1; stream < bytes.size() / sizeof slot; ++stream) {
-        std::memcpy(&slot, &bytes[stream * sizeof slot], sizeof slot);
+    for (uint32_t stream = 1; stream < bytes->size() / sizeof slot; ++stream) {
+        std::memcpy(&slot, bytes->data() + stream * sizeof slot, sizeof slot);
         if (const uint64_t end = format::lsn_in(slot, pool_, stream); end != 0) ends[stream] = end;
     }
     return ends;
@@ -333,6 +350,17 @@ Result<std::shared_ptr<const ArchivedSegment>> Archive::open(uint32_t stream,
                      format::frame_seed(pool_, header.segment, header.generation),
                      os::find_unreadable(base, header.segment_bytes)};
     return segment;
+}
+
+Result<std::shared_ptr<const ArchivedSegment>> Archive::open_to_compare(uint32_t stream,
+                                                                        uint64_t base_lsn) const {
+    auto segment = open(stream, base_lsn);
+    if (segment) return segment;
+    const Error& error = segment.error();
+    if (error.code == Errc::not_found || error.code == Errc::corrupt) return nullptr;
+    return fail(error.code, error.message +
+                                ". It must be compared with the pool, because it may hold other "
+                                "records; if it is lost, move it away and make a new backup");
 }
 
 Error Archive::foreign(uint32_t stream, uint64_t base_lsn) const {

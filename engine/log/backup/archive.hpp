@@ -13,6 +13,8 @@ namespace cinnabar::log {
 
 // The restore points of a backup into the folder are in this directory of it.
 inline constexpr const char* kPointsDirectory = "points";
+// This file of an archive holds the id of its pool.
+inline constexpr const char* kOwnerFile = "pool-id";
 
 // A checksum of the first frames of a segment, up to an LSN. A copy of the pool has the same one.
 struct Beginning {
@@ -81,11 +83,15 @@ class Archive {
     Result<Listing> list() const;
     // Errors: not_found (the file), corrupt (its header or size), and those of the system.
     Result<std::shared_ptr<const ArchivedSegment>> open(uint32_t stream, uint64_t base_lsn) const;
+    // For a comparison with the pool. Returns null if the file is missing or corrupt, since it then
+    // proves nothing. Errors: those of the system.
+    Result<std::shared_ptr<const ArchivedSegment>> open_to_compare(uint32_t stream,
+                                                                   uint64_t base_lsn) const;
     // Returns nothing if no segment has been archived.
     Result<std::optional<ArchivedTables>> read_tables() const;
-    // These leave out what is missing or corrupt.
-    WriterRuns read_runs() const;
-    StreamEnds read_ends() const;
+    // These leave out what is missing or corrupt. Errors: those of the system.
+    Result<WriterRuns> read_runs() const;
+    Result<StreamEnds> read_ends() const;
 
     // The error for a segment that should be there.
     Error missing(const std::string& stream_name, uint32_t stream, uint64_t base_lsn) const;

@@ -21,14 +21,18 @@ Beginning beginning_at(ReadableStream& stream, uint64_t base_lsn) {
 }
 
 // Whether the stream has the archived segment, or what followed it, as far as that can be told.
-bool is_history_of(ReadableStream& stream, const ArchivedSegment& newest) {
+Result<bool> is_history_of(ReadableStream& stream, const ArchivedSegment& newest) {
     const uint64_t end = stream.published(), next = newest.life.end_lsn();
     if (newest.end_lsn > end) return false;
-    if (const auto same = stream.pin(newest.life.base_lsn))
+    const auto same = stream.pin(newest.life.base_lsn);
+    if (same)
         return is_later_state_of(
             newest, SegmentSource(*stream.space()).repaired(*same, newest.end_lsn).life);
+    if (same.error().code != Errc::below_low_water) return fail(same.error());
     if (next >= end) return true;
     const auto successor = stream.pin(next);
+    if (!successor && successor.error().code != Errc::below_low_water)
+        return fail(successor.error());
     return !successor || can_follow(newest, successor->life, end);
 }
 
@@ -86,7 +90,13 @@ Result<void> Archiver::resume(std::vector<std::string>& notes) {
     if (const auto stored = store_run(*archive); !stored)
         notes.push_back("no space can be released until the archive can be written: " +
                         stored.error().message);
-    for (const auto& [number, end] : archive->read_ends()) {
+    const auto ends = archive->read_ends();
+    if (!ends) {
+        notes.push_back("cannot tell whether the archive has all released records: " +
+                        ends.error().message);
+        return {};
+    }
+    for (const auto& [number, end] : *ends) {
         const auto stream = stream_of(number);
         const uint64_t span = pool_.space().span();
         const uint64_t retained = stream ? stream->low_water() / span * span : 0;
@@ -148,11 +158,14 @@ Result<void> Archiver::check_continues(const Archive& archive) const {
     const auto listing = archive.list();
     if (!listing) return fail(listing.error());
     for (const auto& [number, lsns] : *listing) {
-        const auto newest = archive.open(number, lsns.back());
-        if (!newest) continue;  // A corrupt file proves nothing.
+        const auto newest = archive.open_to_compare(number, lsns.back());
+        if (!newest) return fail(newest.error());
+        if (!*newest) continue;
         const auto stream = stream_of(number);
-        if (stream ? !is_history_of(*stream, **newest) : number > last_stream())
-            return fail(archive.foreign(number, lsns.back()));
+        const Result<bool> is_own =
+            stream ? is_history_of(*stream, **newest) : number <= last_stream();
+        if (!is_own) return fail(is_own.error());
+        if (!*is_own) return fail(archive.foreign(number, lsns.back()));
     }
     return {};
 }

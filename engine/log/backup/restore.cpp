@@ -20,15 +20,15 @@ StreamEnds ends_of(const PoolSurvey& survey) {
 class Restorer {
   public:
     Restorer(const pool::Space& backup, const Archive& archive, const RestoreOptions& options,
-             PoolSurvey& survey)
+             PoolSurvey& survey, StreamEnds archived_ends, WriterRuns runs)
         : backup_(backup),
           archive_(archive),
           options_(options),
           survey_(survey),
           span_(backup.span()),
-          archived_ends_(archive.read_ends()),
-          lineage_(archive.read_runs(), format::superblock_of(*backup.catalogue).run,
-                   ends_of(survey)) {}
+          archived_ends_(std::move(archived_ends)),
+          lineage_(std::move(runs), format::superblock_of(*backup.catalogue).run, ends_of(survey)) {
+    }
 
     Result<void> run() {
         const auto tables = archive_.read_tables();
@@ -343,7 +343,12 @@ Result<void> continue_from_archive(const pool::Space& backup, const std::filesys
         return fail(Errc::invalid_argument, quoted(folder) +
                                                 " is the archive of another pool: the backup is "
                                                 "neither that pool nor a direct copy of it");
-    return Restorer(backup, survey.archive.emplace(std::move(*archive)), options, survey).run();
+    auto ends = archive->read_ends();
+    if (!ends) return fail(ends.error());
+    auto runs = archive->read_runs();
+    if (!runs) return fail(runs.error());
+    const Archive& kept = survey.archive.emplace(std::move(*archive));
+    return Restorer(backup, kept, options, survey, std::move(*ends), std::move(*runs)).run();
 }
 
 }  // namespace cinnabar::log
