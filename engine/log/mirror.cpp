@@ -7,7 +7,7 @@
 #include "base/crc32c_path.hpp"
 #include "base/refused_resource.hpp"
 #include "log/read/check_pool.hpp"
-#include "os/file.hpp"
+#include "os/durable_file.hpp"
 #include "pool/mirror/mirror.hpp"
 #include "pool/mirror/mirror_setup.hpp"
 #include "pool/pool.hpp"
@@ -39,8 +39,9 @@ Result<Log> open_to_read(const std::filesystem::path& path, const MirrorOptions&
 // A stale or destroyed file may still hold the only intact copy of some records.
 Result<void> check_replaceable(const pool::Pairing& pairing, Side side,
                                const MirrorOptions& options) {
-    std::error_code error;
-    if (std::filesystem::file_size(pairing.of(side).path, error) == 0 || error) return {};
+    const auto status = os::look_up(pairing.of(side).path);
+    if (!status) return fail(status.error());
+    if (!*status || (*status)->st_size == 0) return {};
     const auto opened = open_to_read(pairing.of(opposite(side)).path, options);
     const auto found = opened.and_then([](const Log& log) { return log.check(); });
     if (!found) return fail(found.error());
