@@ -40,8 +40,7 @@ namespace {
 constexpr uint64_t kManifestBytesMax = uint64_t{1} << 32;
 constexpr std::string_view kStampShape = "00000000T000000.000000Z";
 constexpr size_t kStampBytes = kStampShape.size();
-constexpr const char* kUpToDateFile = "up-to-date";
-constexpr size_t kNumberBytes = 17;  // In that file: 16 hexadecimal digits and a separator.
+constexpr size_t kNumberBytes = 17;  // In the heartbeat: 16 hexadecimal digits and a separator.
 
 // As in "20260314T092653.589793Z". Some file systems and object stores dislike a colon.
 std::string stamp_of(Time time) {
@@ -205,7 +204,7 @@ std::optional<Manifest> Folder::find_newest(
     std::span<const Time> points, const std::function<bool(const Manifest&)>& is_wanted) const {
     for (; !points.empty(); points = points.first(points.size() - 1)) {
         auto manifest = caught([&] { return read_manifest(points.back()); });
-        if (!manifest && !is_fault_of_file(manifest.error())) throw manifest.error();
+        if (!manifest && !is_missing_or_corrupt(manifest.error())) throw manifest.error();
         if (manifest && is_wanted(*manifest)) return std::move(*manifest);
     }
     return {};
@@ -256,17 +255,22 @@ void Folder::write_heartbeat(const Heartbeat& heartbeat) const {
                   heartbeat.pool_file, heartbeat.sound_files);
     const std::string text =
         stamp_of(heartbeat.point) + stamp_of(heartbeat.clock) + '\n' + numbers.data();
-    if (const auto file = open_or_create(root_ / kUpToDateFile))
+    if (const auto file = open_or_create(heartbeat_path()))
         std::ignore = file->write(0, std::as_bytes(std::span(text)));
 }
 
-Heartbeat Folder::read_heartbeat() const {
+Result<Heartbeat> Folder::read_heartbeat() const {
     std::array<char, 2 * (kStampBytes + kNumberBytes)> bytes = {};
-    std::ignore = os::File::open_quietly(root_ / kUpToDateFile)
-                      .read(0, std::as_writable_bytes(std::span(bytes)));
+    const auto count = os::File::open(heartbeat_path()).and_then([&](const os::File& file) {
+        return file.read(0, std::as_writable_bytes(std::span(bytes)));
+    });
+    if (!count && count.error().code != Errc::not_found)
+        return fail(count.error().code, "cannot tell whether the folder has its newest point: " +
+                                            count.error().message +
+                                            ". If that file is lost, remove it");
     std::string_view text(bytes.data(), bytes.size());
     const std::optional<Time> point = take_stamp(text), clock = take_stamp(text);
-    if (!point || !clock) return {};
+    if (!point || !clock) return Heartbeat();
     Heartbeat heartbeat{*point, *clock};
     for (uint64_t* const number : {&heartbeat.pool_file, &heartbeat.sound_files}) {
         std::from_chars(text.data() + 1, text.data() + kNumberBytes, *number, 16);
@@ -276,10 +280,11 @@ Heartbeat Folder::read_heartbeat() const {
 }
 
 bool MissingPieces::operator()(const Piece& piece) {
-    const auto [known, is_new] = sizes_.try_emplace(piece.file, 0);
-    if (is_new)
-        if (const auto status = os::status_of(folder_.data_path(piece.file)))
-            known->second = static_cast<uint64_t>(status->st_size);
+    auto known = sizes_.find(piece.file);
+    if (known == sizes_.end()) {
+        const auto status = value_of(os::look_up(folder_.data_path(piece.file)));
+        known = sizes_.emplace(piece.file, status ? status->st_size : 0).first;
+    }
     return known->second < uint64_t{piece.offset} + piece.compressed_bytes;
 }
 

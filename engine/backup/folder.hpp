@@ -28,6 +28,10 @@ inline bool is_fault_of_file(const Error& error) {
     return error.code == Errc::not_found || error.code == Errc::truncated ||
            error.code == Errc::corrupt || error.code == Errc::io;
 }
+// Whether the file is known to be useless. One that cannot be read now may still be intact.
+inline bool is_missing_or_corrupt(const Error& error) {
+    return is_fault_of_file(error) && error.code != Errc::io;
+}
 
 // All lists are in order.
 struct Listing {
@@ -61,6 +65,7 @@ class Folder {
     std::filesystem::path data_path(const DataFile& file) const;
     std::filesystem::path prune_mark_path(Time time) const;
     std::filesystem::path clock_path(Time point, Time clock) const;
+    std::filesystem::path heartbeat_path() const { return root_ / "up-to-date"; }
     // This file exists while a prune deletes files. A copy of the directory of points lacks it.
     std::filesystem::path pruning_path() const { return root_ / "pruning"; }
 
@@ -69,7 +74,8 @@ class Folder {
     // The same, but it throws not_found if there is no point.
     Listing list_backup() const;
 
-    // The newest manifest of the points that is sound and wanted.
+    // The newest manifest of the points that is sound and wanted. It throws if a newer one cannot
+    // be read.
     std::optional<Manifest> find_newest(
         std::span<const Time> points, const std::function<bool(const Manifest&)>& is_wanted) const;
     // These two throw not_found, truncated or corrupt, and name the file.
@@ -86,14 +92,15 @@ class Folder {
     // A failure only makes the lag seem larger, and the next backup read more.
     void write_heartbeat(const Heartbeat& heartbeat) const;
     // It is all zeros if there is none. A later listing has its point, or a newer one.
-    Heartbeat read_heartbeat() const;
+    Result<Heartbeat> read_heartbeat() const;
 
   private:
     std::filesystem::path root_;
     std::filesystem::path directory_;
 };
 
-// Tells from the sizes of files alone whether a piece is missing. It looks at each file once.
+// Tells from the sizes of files alone whether a piece is missing. It looks at each file once, and
+// throws if it cannot.
 class MissingPieces {
   public:
     explicit MissingPieces(const Folder& folder) : folder_(folder) {}

@@ -43,7 +43,7 @@ BackupLag lag_of(const std::filesystem::path& path, const Folder& folder,
                                          " is of another pool than " + quoted(path) +
                                          "; check the paths, or run a backup");
     // The backup may be following a clone, as in another container of the same image.
-    const Heartbeat heartbeat = folder.read_heartbeat();
+    const Heartbeat heartbeat = folder.read_heartbeat().value_or(Heartbeat());
     const bool is_confirmed =
         heartbeat.point == *newest &&
         (heartbeat.pool_file == 0 || heartbeat.pool_file == pool.file_identity());

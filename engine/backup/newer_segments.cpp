@@ -10,9 +10,10 @@ namespace cinnabar::backup {
 namespace {
 
 // An archive that has lost its file 'pool-id' is still found, so that its segments are mentioned.
+// So is one that cannot be examined, whose listing then gives the error.
 std::optional<log::Archive> archive_in(const Folder& folder, const format::PoolId& pool) {
     const std::filesystem::path own = log::Archive::place_in(folder.root(), pool);
-    if (os::status_of(own)) return log::Archive(own, pool);
+    if (const auto found = os::look_up(own); !found || *found) return log::Archive(own, pool);
     const auto first = log::Archive::in_folder(folder.root());
     if (first && first->pool() != pool) return {};
     return log::Archive(folder.root(), pool);
@@ -36,11 +37,12 @@ uint64_t count_newer(const log::Archive& archive, const log::Archive::Listing& a
 }
 
 // After a rollback the archive still has the abandoned records, which may continue the point.
-bool was_rolled_back(const Folder& folder, const PoolState& point, Time time) {
+Result<bool> was_rolled_back(const Folder& folder, const PoolState& point, Time time) {
     const auto before = caught([&] {
         const Time base = folder.read_manifest(time).history;
         return folder.read_manifest(folder.read_manifest(base).previous).pool;
     });
+    if (!before && !is_missing_or_corrupt(before.error())) return fail(before.error());
     return before && before->id == point.id &&
            std::ranges::any_of(point.streams, [&](const StreamEntry& stream) {
                const StreamEntry* const earlier = before->stream_of(stream.number());
@@ -99,11 +101,12 @@ void note_other_archives(const Folder& folder, const Listing& listing, log::Pool
         if (!entry->path().filename().native().starts_with("archive-")) continue;
         const auto archive = log::Archive::in_folder(entry->path());
         const auto is_own = [&](const Manifest& one) { return one.pool.id == archive->pool(); };
-        if (archive && !archive->list().value_or(log::Archive::Listing()).empty() &&
-            !folder.find_newest(listing.points, is_own))
+        if (!archive || archive->list().value_or(log::Archive::Listing()).empty()) continue;
+        const auto own = caught([&] { return folder.find_newest(listing.points, is_own); });
+        if (!own.value_or(std::nullopt))
             survey.notes.push_back(quoted(entry->path()) +
-                                   " has archived segments of a restored pool that has no point "
-                                   "here; they are not restored");
+                                   " has archived segments of a restored pool that has no "
+                                   "readable point here; they are not restored");
     }
 }
 
@@ -116,20 +119,28 @@ void add_newer_segments(const Folder& folder, const Listing& listing, const Pool
     const std::optional<log::Archive> archive = archive_in(folder, point.id);
     if (!archive) return;
     const auto archived = archive->list();
+    const auto time = static_cast<Time>(report.time.time_since_epoch().count());
+    const auto refuse = [&](const Error& error) {
+        throw_error(error.code,
+                    "cannot tell whether archived segments continue the point: " + error.message +
+                        ". To restore the point alone, give its time, " + text_of(time));
+    };
+    const bool could_add = !options.until && point.regions.empty();
     if (!archived) {
+        if (could_add) refuse(archived.error());
         survey.notes.push_back("newer archived segments may be missing: " +
                                archived.error().message);
         return;
     }
     const uint64_t newer = count_newer(*archive, *archived, survey, point.span());
     if (newer == 0) return;
-    const auto time = static_cast<Time>(report.time.time_since_epoch().count());
+    const Result<bool> is_rolled_back = could_add ? was_rolled_back(folder, point, time) : false;
+    if (!is_rolled_back) refuse(is_rolled_back.error());
     const std::optional<std::string> why =
         options.until            ? "their times are unknown; restore without a time to get them"
         : !point.regions.empty() ? "the node's regions would not match them"
-        : was_rolled_back(folder, point, time)
-            ? "the pool was rolled back, and they may be from before that"
-            : continue_survey(*archive, old, options.runner, survey);
+        : *is_rolled_back        ? "the pool was rolled back, and they may be from before that"
+                                 : continue_survey(*archive, old, options.runner, survey);
     if (why) report.segments_left_out = count_newer(*archive, *archived, survey, point.span());
     report.segments_added = newer - std::min(newer, report.segments_left_out);
     const auto segments = [&](uint64_t count) {

@@ -140,17 +140,30 @@ void for_each_complete_point(const Folder& folder, std::span<const Time> points,
         });
         if (!applied && !is_fault_of_file(applied.error())) throw applied.error();
         if (!applied) point = Point();
-        if (!applied && report) report(time, applied.error());
+        if (!applied) report(time, applied.error());
         if (point.manifest().time == time && !point.has_lost_pieces()) visit(point);
     }
 }
 
-std::optional<Time> last_complete_point(const Folder& folder, std::span<const Time> points) {
+std::optional<Time> last_complete_point(const Folder& folder, std::span<const Time> points,
+                                        const std::function<bool(const Point&)>& is_wanted) {
     if (points.empty()) return {};
-    if (caught([&] { return load_point(folder, points.back()); })) return points.back();
+    if (!is_wanted && caught([&] { return load_point(folder, points.back()); }))
+        return points.back();
     std::optional<Time> last;
-    for_each_complete_point(folder, points, MissingPieces(folder),
-                            [&](const Point& point) { last = point.manifest().time; });
+    std::optional<Error> undecided;  // It is about a point after `last`.
+    const auto visit = [&](const Point& point) {
+        if (is_wanted && !is_wanted(point)) return;
+        last = point.manifest().time;
+        undecided.reset();
+    };
+    const auto report = [&](Time, const Error& error) {
+        if (!is_missing_or_corrupt(error)) undecided = error;
+    };
+    for_each_complete_point(folder, points, MissingPieces(folder), visit, report);
+    if (undecided)
+        throw_error(undecided->code, "cannot tell which points are complete: " +
+                                         undecided->message + ". If that file is lost, remove it");
     return last;
 }
 

@@ -74,10 +74,12 @@ Point load_with_released(const Folder& folder, Time time, std::vector<std::strin
 // not lost. `report` gets the errors of the other manifests.
 void for_each_complete_point(const Folder& folder, std::span<const Time> points,
                              const IsLost& is_lost, const std::function<void(const Point&)>& visit,
-                             const std::function<void(Time, const Error&)>& report = {});
+                             const std::function<void(Time, const Error&)>& report);
 
-// The newest of the points that lacks no file. It does not read the data.
-std::optional<Time> last_complete_point(const Folder& folder, std::span<const Time> points);
+// The newest of the points that lacks no file, and is wanted. It does not read the data. It throws
+// if a newer one cannot be examined.
+std::optional<Time> last_complete_point(const Folder& folder, std::span<const Time> points,
+                                        const std::function<bool(const Point&)>& is_wanted = {});
 
 // Says that the folder lacks the point which its heartbeat names.
 Error newest_point_missing(const Folder& folder, Time point);

@@ -87,11 +87,10 @@ bool lacks_any_regions(const PoolState& pool) {
 Time keeping_regions(const Folder& folder, std::span<const Time> points, Time oldest_wanted,
                      PruneReport& report) {
     if (!lacks_any_regions(folder.read_manifest(points.back()).pool)) return oldest_wanted;
-    Time last = oldest_wanted;
-    for_each_complete_point(folder, points, MissingPieces(folder), [&](const Point& point) {
-        if (!point.pool().regions.empty() && !lacks_any_regions(point.pool()))
-            last = point.manifest().time;
-    });
+    const auto has_regions = [](const Point& point) {
+        return !point.pool().regions.empty() && !lacks_any_regions(point.pool());
+    };
+    const Time last = last_complete_point(folder, points, has_regions).value_or(oldest_wanted);
     if (last < oldest_wanted)
         report.notes.push_back("the point of " + text_of(last) +
                                " is kept, because no later one has the node's regions; let the "

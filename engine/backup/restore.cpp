@@ -186,12 +186,18 @@ void make_files(const Folder& folder, const Listing& listing, const Point& point
 RestorePointReport restore(const Folder& folder, const std::filesystem::path& to,
                            const RestorePointOptions& options) {
     RestorePointReport report;
-    const Time newest_made = folder.read_heartbeat().point;
+    const Result<Heartbeat> heartbeat = folder.read_heartbeat();
     const Listing listing = folder.list_backup();
-    if (const Time last = listing.points.back();
-        newest_made > last && options.until.value_or(PointTime::max()) > point_time(last)) {
-        ++report.points_skipped;
-        report.pool.notes.push_back(newest_point_missing(folder, newest_made).message);
+    const Time last = listing.points.back();
+    if (options.until.value_or(PointTime::max()) > point_time(last)) {
+        if (!heartbeat)
+            throw_error(heartbeat.error().code, heartbeat.error().message +
+                                                    ", or restore the point of " + text_of(last) +
+                                                    " by its time");
+        if (heartbeat->point > last) {
+            ++report.points_skipped;
+            report.pool.notes.push_back(newest_point_missing(folder, heartbeat->point).message);
+        }
     }
     const Point point = choose_point(folder, listing, options, report);
     report.time = point_time(point.manifest().time);

@@ -40,7 +40,7 @@ class Updater {
         const auto any = [](const Manifest&) { return true; };
         if (auto sound = folder_.find_newest(listing_.points, any)) known_ = std::move(sound->pool);
         listing_ = {};
-        load_newest(folder_.read_heartbeat().sound_files);
+        load_newest(folder_.read_heartbeat().value_or(Heartbeat()).sound_files);
     }
 
     BackupReport update() {

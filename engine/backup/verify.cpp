@@ -68,6 +68,12 @@ class Verifier {
         fault.needed_by = std::max(fault.needed_by, needed_by);
     }
 
+    // For a file that may be missing.
+    void add_unreadable(const std::filesystem::path& path, const Error& error) {
+        if (!is_fault_of_file(error)) throw Error(error);
+        if (error.code != Errc::not_found) add_fault(path, error, kTimeMax);
+    }
+
     // A prune leaves no manifest without its files, and marks the first point that it keeps. So a
     // file may be missing only while a prune is under way, which may have begun after the listing.
     void report_faults() {
@@ -76,9 +82,11 @@ class Verifier {
         for (const Break& one : breaks_)
             if (one.error.code != Errc::not_found || !was_pruned(one, now, is_pruning))
                 add_fault(folder_.manifest_path(one.previous), one.error, one.point);
-        if (now.points.empty() ? newest_made_ != 0 : newest_made_ > now.points.back())
-            add_fault(folder_.manifest_path(newest_made_),
-                      newest_point_missing(folder_, newest_made_), newest_made_);
+        if (!heartbeat_)
+            add_unreadable(folder_.heartbeat_path(), heartbeat_.error());
+        else if (const Time newest = heartbeat_->point;
+                 newest > (now.points.empty() ? 0 : now.points.back()))
+            add_fault(folder_.manifest_path(newest), newest_point_missing(folder_, newest), newest);
         for (const auto& [path, fault] : faults_) {
             const bool is_given_up =
                 fault.needed_by < now.pruned_before() &&
@@ -164,6 +172,8 @@ class Verifier {
             if (const auto archive = log::Archive::in_folder(place))
                 for (const auto& [stream, lsns] : value_of(archive->list()))
                     check_archived(*archive, stream, lsns, runner);
+            else
+                add_unreadable(place / log::kOwnerFile, archive.error());
     }
 
     // Pruning deletes the oldest segments, perhaps just now.
@@ -171,9 +181,7 @@ class Verifier {
                         const std::vector<uint64_t>& lsns, const BulkRunner& runner) {
         const auto check = [&](size_t item) { return end_of_sound(archive, stream, lsns[item]); };
         const auto report = [&](size_t item, const Result<uint64_t>& end) {
-            if (!end && !is_fault_of_file(end.error())) throw end.error();
-            if (!end && end.error().code != Errc::not_found)
-                add_fault(archive.path_of(stream, lsns[item]), end.error(), kTimeMax);
+            if (!end) add_unreadable(archive.path_of(stream, lsns[item]), end.error());
             if (!end || item + 1 == lsns.size() || *end == lsns[item + 1]) return;
             const std::filesystem::path next = archive.path_of(stream, *end);
             if (!os::status_of(next) && os::status_of(archive.path_of(stream, lsns[item])))
@@ -185,7 +193,7 @@ class Verifier {
 
     const Folder& folder_;
     std::set<format::PoolId> pools_;
-    const Time newest_made_ = folder_.read_heartbeat().point;
+    const Result<Heartbeat> heartbeat_ = folder_.read_heartbeat();
     const Listing listing_;
     std::set<DataFile> named_;  // By any sound manifest.
     std::vector<Break> breaks_;

@@ -50,6 +50,33 @@ inline void overwrite(const fs::path& from, const fs::path& to) {
     fs::copy_file(from, to, fs::copy_options::overwrite_existing);
 }
 
+// Replaces a file while this object exists. A link to itself cannot be examined or opened. A
+// directory cannot be read, and gives the code `io` as a failing disk does.
+class Unreadable {
+  public:
+    enum Kind { loop, directory };
+    Unreadable(fs::path path, Kind kind) : path_(std::move(path)), kept_(path_.string() + ".kept") {
+        fs::rename(path_, kept_);
+        if (kind == loop) fs::create_symlink(path_, path_);
+        if (kind == directory) fs::create_directories(path_ / "makes the size positive");
+    }
+    Unreadable(const Unreadable&) = delete;
+    Unreadable& operator=(const Unreadable&) = delete;
+    ~Unreadable() {
+        std::error_code ignored;
+        fs::remove_all(path_, ignored);
+        fs::rename(kept_, path_, ignored);
+    }
+
+    template <class T>
+    bool is_named_by(const Result<T>& result) const {
+        return !result && contains(result.error().message, path_);
+    }
+
+  private:
+    const fs::path path_, kept_;
+};
+
 // Calls `intrude` once, after the first item of the first job whose name has `part`.
 inline BulkRunner runner_with(std::string part, std::function<void()> intrude) {
     const auto pending = std::make_shared<std::function<void()>>(std::move(intrude));

@@ -219,6 +219,48 @@ TEST_F(Folders, ACopyThatLacksItsNewestPointSaysSo) {
     EXPECT_EQ(must(restore({.until = restored.time})).points_skipped, 0U);
 }
 
+TEST_F(Folders, ADataFileThatCannotBeExaminedIsNotTakenForMissing) {
+    make_points(2);
+    const Unreadable data(files(".zst").back(), Unreadable::loop);
+    EXPECT_TRUE(data.is_named_by(restore()));
+}
+
+TEST_F(Folders, AnUnreadableManifestDoesNotHideTheLastCompletePoint) {
+    make_points(3);
+    fs::remove(files(".zst").back());
+    const Unreadable manifest(files(".point").at(1), Unreadable::directory);
+    EXPECT_TRUE(manifest.is_named_by(prune_backup(folder_, seconds(0))));
+}
+
+TEST_F(Folders, VerifyNamesAnUnreadablePoolIdOrHeartbeat) {
+    make_points(1);
+    for (const fs::path& file : {folder_ / "pool-id", folder_ / "up-to-date"}) {
+        if (const Unreadable loop(file, Unreadable::loop);
+            !loop.is_named_by(verify_backup(folder_)))
+            ADD_FAILURE() << file;
+        const Unreadable directory(file, Unreadable::directory);
+        EXPECT_EQ(faulty_files(), std::set{file});
+    }
+}
+
+TEST_F(Folders, AnUnreadableHeartbeatStopsOnlyARestoreOfTheNewestPoint) {
+    make_points(1);
+    const Unreadable heartbeat(folder_ / "up-to-date", Unreadable::loop);
+    EXPECT_TRUE(heartbeat.is_named_by(restore()));
+    append(1);
+    add_point();
+    expect_all_points_restore();
+}
+
+TEST_F(Folders, AnotherPoolDoesNotClaimAFolderWithUnreadableManifests) {
+    make_points(1);
+    fs::remove(folder_ / "pool-id");
+    const Unreadable manifest(files(".point").at(0), Unreadable::directory);
+    must(Log::create(top_ / "other", {.pool_bytes = 8 << 20, .segment_bytes = kSegmentBytes}));
+    EXPECT_TRUE(manifest.is_named_by(back_up(top_ / "other", folder_)));
+    EXPECT_FALSE(fs::exists(folder_ / "pool-id"));
+}
+
 TEST_F(Folders, ABackupDoesNotBuildOnACorruptFile) {
     append(100);
     add_point();
@@ -400,6 +442,31 @@ TEST_F(NewerSegments, OfAnAbandonedHistoryAreNotRestored) {
     for (const fs::path& file : files(".point"))
         if (file != files(".point").back()) fs::remove(file);
     expect_point_alone("two histories");
+}
+
+TEST_F(NewerSegments, StopARestoreThatCannotRuleOutARollback) {
+    log_.reset();
+    overwrite(pool_, top_ / "snapshot");
+    archive_more();
+    add_point();
+    log_.reset();
+    overwrite(top_ / "snapshot", pool_);
+    const PointTime time = add_point().time;
+    const Unreadable abandoned(files(".point").at(0), Unreadable::loop);
+    EXPECT_TRUE(abandoned.is_named_by(restore()));
+    expect_point_alone("their times are unknown", {.until = time});
+}
+
+TEST_F(NewerSegments, InADirectoryThatCannotBeExaminedStopARestore) {
+    add_point();
+    must(restore());
+    const PointTime time = must(back_up(restored_, folder_)).time;
+    fs::path place;
+    for (const auto& entry : fs::directory_iterator(folder_))
+        if (entry.path().filename().native().starts_with("archive-")) place = entry.path();
+    const Unreadable archive(place, Unreadable::loop);
+    EXPECT_TRUE(archive.is_named_by(restore()));
+    EXPECT_TRUE(mentions(must(restore({.until = time})).pool.notes, place));
 }
 
 }  // namespace

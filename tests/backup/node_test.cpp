@@ -235,6 +235,22 @@ TEST_P(Regions, APointWithoutThemDoesNotReplaceOneWithThem) {
     EXPECT_TRUE(report.first_kept == whole && mentions(report.notes, "regions"));
 }
 
+TEST_P(Regions, TheLastPointWithThemIsNotPrunedWhileItCannotBeExamined) {
+    RecoverableMemory memory("memory", options_in(top_));
+    const auto node = must(Node::open(pool_, {.services = {&memory}}));
+    must(move_one(*node, memory, 1));
+    must(back_up(*node, folder_));
+    const fs::path data = files(".zst").at(0), manifest = files(".point").at(0);
+    must(back_up(pool_, top_ / "outside"));
+    fs::copy(top_ / "outside" / "points", folder_ / "points",
+             fs::copy_options::skip_existing | fs::copy_options::recursive);
+    for (const fs::path& file : {data, manifest}) {
+        const Unreadable lost(file, file == data ? Unreadable::loop : Unreadable::directory);
+        ASSERT_TRUE(lost.is_named_by(prune_backup(folder_, std::chrono::seconds(0))));
+    }
+    EXPECT_TRUE(mentions(must(prune_backup(folder_, std::chrono::seconds(0))).notes, "regions"));
+}
+
 INSTANTIATE_TEST_SUITE_P(InPlaceOrNot, Regions, testing::Bool());
 
 TEST_F(Nodes, TheCostOfAPointDoesNotGrowWithTheirNumber) {
