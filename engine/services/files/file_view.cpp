@@ -525,8 +525,7 @@ std::vector<Step> FileView::prepare() {
 
     sync_staged(planning.staged_files);  // Rule 1.
     for (const std::string& origin : overwritten_)
-        if (const auto file = caught([&] { return originals_.open(origin); }))
-            require_no_writer(*file);
+        require_no_writer(caught([&] { return originals_.open(origin); }));
     originals_.verify_all();
     return steps;
 }

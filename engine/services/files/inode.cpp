@@ -247,22 +247,32 @@ uint64_t copy_with_holes(const os::OpenFile& from, const os::OpenFile& to) {
 // signal, which must be one that is ignored by default.
 Writer writer_of(const os::OpenFile& file) {
     constexpr uint32_t kCifs = 0xFF534D42, kSmb2 = 0xFE534D42;
-    if (::fcntl(file.descriptor(), F_SETSIG, SIGURG) != 0) return Writer::unknown;
-    if (::fcntl(file.descriptor(), F_SETLEASE, F_RDLCK) == 0) {
+    if (::fcntl(file.descriptor(), F_SETSIG, SIGURG) == 0 &&
+        ::fcntl(file.descriptor(), F_SETLEASE, F_RDLCK) == 0) {
         ::fcntl(file.descriptor(), F_SETLEASE, F_UNLCK);
         return Writer::none;
     }
+    // This user, file system or sandbox has no leases.
+    if (errno == EACCES || errno == EPERM || errno == EINVAL || errno == ENOSYS ||
+        errno == EOPNOTSUPP)
+        return Writer::unknown;
     struct statfs system = {};
-    if (errno != EAGAIN || ::fstatfs(file.descriptor(), &system) != 0) return Writer::unknown;
+    if (errno != EAGAIN || ::fstatfs(file.descriptor(), &system) != 0)
+        os::throw_errno("tell whether a process is writing to", file.path());
     const auto type = static_cast<uint32_t>(system.f_type);
     const bool is_remote = type == NFS_SUPER_MAGIC || type == kCifs || type == kSmb2;
     return is_remote ? Writer::unknown : Writer::present;
 }
 
-Writer require_no_writer(const os::OpenFile& file) {
-    const Writer writer = writer_of(file);
+Writer require_no_writer(const Result<os::OpenFile>& file) {
+    if (!file) {
+        const Errc code = file.error().code;
+        if (code == Errc::permission || code == Errc::not_found) return Writer::unknown;
+        throw Error(file.error());
+    }
+    const Writer writer = writer_of(*file);
     if (writer == Writer::present)
-        throw_error(Errc::locked, in_quotes(file.path()) +
+        throw_error(Errc::locked, in_quotes(file->path()) +
                                       " is open for writing, and later writes to it would be "
                                       "lost: stop the program that has it open, and try again");
     return writer;

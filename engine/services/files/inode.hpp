@@ -54,10 +54,12 @@ uint64_t bytes_reserved_after_end(const os::OpenFile& file);
 uint64_t copy_with_holes(const os::OpenFile& from, const os::OpenFile& to);
 
 // Whether a process has the file open or mapped for writing. `file` is open read-only. The kernel
-// tells only root and the file's owner, and not on a network file system.
+// tells only root and the file's owner, and not on a network file system. Any other failure to tell
+// is thrown.
 enum class Writer { none, present, unknown };
 Writer writer_of(const os::OpenFile& file);
-// Throws `locked` if one is present.
-Writer require_no_writer(const os::OpenFile& file);
+// Takes the result of opening the file, and throws `locked` if a writer is present. It also throws
+// the error of the open, unless the file is gone or this user may not read it.
+Writer require_no_writer(const Result<os::OpenFile>& file);
 
 }  // namespace cinnabar::services

@@ -130,8 +130,7 @@ class LateChanges {
                           : is_written_after(staging_.open("plan", O_RDONLY), parent, name))
             refuse(parent, name);
         if (!S_ISREG(found->stx_mode) || (step.original && step.original->had_writer())) return;
-        if (const auto file = caught([&] { return parent.open(name, O_RDONLY); }))
-            require_no_writer(*file);
+        require_no_writer(caught([&] { return parent.open(name, O_RDONLY); }));
     }
 
   private:

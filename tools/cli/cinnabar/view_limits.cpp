@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cstdio>
 #include <memory>
 
 #include "cinnabar/files.hpp"
@@ -68,6 +69,7 @@ void require_no_mounts(const fs::path& folder) {
                          "is a mount point, which a private view cannot show: unmount it, or name "
                          "a folder without it");
     }
+    if (std::ferror(table.get()) != 0) os::throw_errno("read", "/proc/self/mounts");
 }
 
 void require_same_target(const PrivateView& view, const std::string& link) {
@@ -88,9 +90,9 @@ void ViewLimits::note_old(const std::string& path) {
         --linked_.try_emplace(id_of(*old), path, old->stx_nlink).first->second.second;
     if (!S_ISREG(old->stx_mode)) return;
     const auto file = caught([&] { return open_entry(view_.folder() / path); });
-    if (!file) return untested_.push_back(path);
     // The command did not see the writer's locks, and a renamed file is committed as a copy.
-    if (services::require_no_writer(*file) == services::Writer::unknown) untested_.push_back(path);
+    if (services::require_no_writer(file) == services::Writer::unknown) untested_.push_back(path);
+    if (!file) return;
     if (services::bytes_reserved_after_end(*file) != 0) reserved_ = path;
     const services::DataRanges ranges = services::data_ranges_of(*file);
     if (!services::is_allocated(*file)) {
@@ -104,6 +106,9 @@ void ViewLimits::note_old(const std::string& path) {
 void ViewLimits::check_attributes(const std::string& path) const {
     if (view_.kind() != PrivateView::Kind::overlay) return;
     const auto attributes = caught([&] { return services::attributes_at(view_.folder() / path); });
+    if (!attributes && attributes.error().code != Errc::not_found &&
+        attributes.error().code != Errc::permission)
+        throw Error(attributes.error());
     for (const auto& [name, value] : attributes.value_or(services::Attributes()))
         if (name.starts_with(view_.overlay_prefix()))
             refuse_entry(path.empty() ? "." : path, "has the attribute " + in_quotes(name) +
