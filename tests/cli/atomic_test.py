@@ -317,6 +317,35 @@ class WithoutMounts(Atomic):
         self.assertIn(f"{int(said.stdout)} 'sleep'", said.stderr)
         self.assertEqual(tree(self.dir), self.before)
 
+    def with_empty_proc(self, setup):
+        """The words that run a command with an empty /proc, in a mount namespace of its own."""
+        script = f'mount -t tmpfs none /proc; mkdir /proc/self; {setup}; exec "$@"'
+        words = "unshare", "-rm", "sh", "-ec", script, "sh"
+        if subprocess.run([*words, "true"]).returncode != 0:
+            self.skipTest("needs a mount namespace")
+        return words
+
+    def test_an_unreadable_table_of_mounts_is_an_error(self):
+        before = self.with_empty_proc("mkdir /proc/self/mounts")
+        self.assertIn("/proc/self/mounts", self.atomic(IO, "rm -r old", before=before).stderr)
+        self.assertEqual(tree(self.dir), self.before)
+
+    def test_a_process_that_proc_does_not_show_is_waited_for(self):
+        before = self.with_empty_proc(": > /proc/self/mounts")
+        self.atomic(OK, "(sleep 0.5; echo 1 > late) > /dev/null 2>&1 &", before=before)
+        self.assertEqual((self.dir / "late").read_text(), "1\n")
+
+    def test_no_command_starts_if_its_orphans_would_go_unnoticed(self):
+        self.prefix = WITHOUT_CALL, "prctl"
+        self.assertIn("leaves processes running", self.atomic(IO, "rm -r old").stderr)
+        self.assertEqual(tree(self.dir), self.before)
+
+    def test_a_failed_check_for_a_writer_is_an_error(self):
+        with open(self.dir / "was_file", "a"):
+            said = self.atomic(IO, "rm was_file", before=(WITHOUT_CALL, "fstatfs")).stderr
+        self.assertIn("a process is writing to", said)
+        self.assertEqual(tree(self.dir), self.before)
+
 
 class Usage(ProgramTest):
     def test_wrong_arguments_are_named(self):

@@ -4,26 +4,33 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <cerrno>
 #include <chrono>
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
 #include <sstream>
+#include <system_error>
 #include <thread>
 
 #include "interruption.hpp"
 #include "os/folder.hpp"
+#include "output.hpp"
 
 namespace cinnabar::tool {
 
 namespace {
 
+bool may_have_children() {
+    siginfo_t any = {};
+    return ::waitid(P_ALL, 0, &any, WEXITED | WNOHANG | WNOWAIT | __WALL) == 0 || errno != ECHILD;
+}
+
 // Reaps the children that have ended, and returns the names of the others.
 std::map<pid_t, std::string> running_children() {
     while (::waitpid(-1, nullptr, WNOHANG) > 0) continue;
     std::map<pid_t, std::string> children;
-    if (siginfo_t any = {}; ::waitid(P_ALL, 0, &any, WEXITED | WNOHANG | WNOWAIT | __WALL) != 0)
-        return children;
+    if (!may_have_children()) return children;
     // This list also has the children that hidepid conceals, but some kernels lack it.
     std::ifstream list("/proc/thread-self/children");
     for (pid_t child = 0; list >> child;)
@@ -44,7 +51,17 @@ std::map<pid_t, std::string> running_children() {
 }  // namespace
 
 LeftoverProcesses::LeftoverProcesses() : earlier_(running_children()) {
-    ::prctl(PR_SET_CHILD_SUBREAPER, 1);
+    if (::prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) subreaper_errno_ = errno;
+}
+
+// An emulator of another processor may lack the call.
+void LeftoverProcesses::require_orphans() const {
+    if (subreaper_errno_ == 0) return;
+    const std::string what = "cannot tell whether the command leaves processes running (prctl: " +
+                             std::generic_category().message(subreaper_errno_) + ")";
+    if (subreaper_errno_ == EINVAL)
+        return say("warning: " + what + "; their changes would be lost");
+    throw_error(Errc::io, what + ", so it was not started: allow PR_SET_CHILD_SUBREAPER");
 }
 
 std::map<pid_t, std::string> LeftoverProcesses::running() const {
@@ -70,8 +87,10 @@ void LeftoverProcesses::wait() const {
     const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(5);
     while (!Interruption::has_come()) {
         std::string names;
-        for (const auto& [pid, name] : running())
-            names += " " + std::to_string(pid) + " " + in_quotes(name);
+        const auto children = running_children();
+        for (const auto& [pid, name] : children)
+            if (!earlier_.contains(pid)) names += " " + std::to_string(pid) + " " + in_quotes(name);
+        if (children.empty() && may_have_children()) names = " /proc does not show which";
         if (names.empty()) return;
         if (std::chrono::steady_clock::now() > deadline)
             throw_error(Errc::aborted,

@@ -13,7 +13,10 @@ class LeftoverProcesses {
     // From here on, orphans among this process's descendants become its children.
     LeftoverProcesses();
 
-    // Gives them five seconds to end, and otherwise throws `aborted` with their names.
+    // Throws if the system has refused that. It only warns where the call does not exist.
+    void require_orphans() const;
+    // Gives them five seconds to end, and otherwise throws `aborted`, with their names if /proc has
+    // them.
     void wait() const;
     // Returns the end of a sentence that names those which outlast five seconds, or nothing.
     std::string kill() const;
@@ -22,6 +25,7 @@ class LeftoverProcesses {
 
   private:
     std::map<pid_t, std::string> earlier_;  // A shell may have started children before its exec.
+    int subreaper_errno_ = 0;
 };
 
 }  // namespace cinnabar::tool

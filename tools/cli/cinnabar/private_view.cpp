@@ -254,6 +254,7 @@ int PrivateView::run(const std::vector<std::string>& command, std::optional<Kind
                      bool output_to_stderr) {
     require_no_mounts(folder_);
     const LeftoverProcesses leftovers;
+    leftovers.require_orphans();
     if (const int status = run_in_first_view(command, first, output_to_stderr); status != 0)
         return status;
     leftovers.wait();
