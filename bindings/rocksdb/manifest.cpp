@@ -65,14 +65,25 @@ std::optional<Fragment> take_fragment(std::string_view& block) {
     return Fragment{static_cast<Fragment::Type>(checked.front()), checked.substr(1)};
 }
 
+// Other codes would pass for statements about the pool.
+[[noreturn]] void throw_unreadable(const Error& error) {
+    throw_error(Errc::io, "cannot tell which WAL files were flushed: " + error.message +
+                              ". If that file is lost, move it away, and also the pool if it is "
+                              "an older copy");
+}
+
 uint64_t first_live_in_manifest(const Path& manifest) {
     using Type = Fragment::Type;
-    const os::File file = os::File::open_quietly(manifest);
+    const Result<os::File> file = os::File::open(manifest);
+    if (!file && file.error().code == Errc::not_found) return 0;
+    if (!file) throw_unreadable(file.error());
     std::string buffer(kBlockBytes, '\0');
     std::optional<std::string> edit;  // It is absent if an earlier fragment was corrupt.
     uint64_t first_live = 0;
     for (uint64_t offset = 0, length = kBlockBytes; length == kBlockBytes; offset += length) {
-        length = file.read(offset, std::as_writable_bytes(std::span(buffer))).value_or(0);
+        const auto count = file->read(offset, std::as_writable_bytes(std::span(buffer)));
+        if (!count) throw_unreadable(count.error());
+        length = *count;
         std::string_view block(buffer.data(), length);
         while (const auto fragment = take_fragment(block)) {
             if (fragment->type == Type::whole || fragment->type == Type::first) edit.emplace();

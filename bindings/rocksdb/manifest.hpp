@@ -12,7 +12,8 @@ namespace cinnabar::rocks {
 class FlushedWals {
   public:
     // Reads the MANIFEST that CURRENT names. Without CURRENT, all MANIFEST files must agree, since
-    // one may be left from another database. Unreadable or corrupt parts are ignored.
+    // one may be left from another database. A missing file and corrupt parts are ignored. It
+    // throws `io` if a file cannot be read.
     explicit FlushedWals(const Path& database);
 
     // False if the file has no name, or if no MANIFEST says so.

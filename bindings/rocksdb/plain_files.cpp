@@ -32,8 +32,12 @@ Path folder_of(const Path& file) {
 }
 
 bool is_same(const Path& one, const Path& other) {
-    std::error_code missing;
-    return std::filesystem::equivalent(one, other, missing);
+    const auto first = os::look_up(one), second = os::look_up(other);
+    for (const auto* found : {&first, &second})
+        if (*found ? !found->value() : found->error().code == Errc::permission) return false;
+    if (first && second) return os::is_same_file(*first, *second);
+    throw_error(Errc::io, "cannot tell whether " + quoted(one) + " is " + quoted(other) + ": " +
+                              (first ? second : first).error().message);
 }
 
 std::optional<std::string> read_head(const Path& path) {

@@ -17,7 +17,8 @@ namespace cinnabar::rocks {
 using Path = std::filesystem::path;
 
 Path folder_of(const Path& file);
-// False if either does not exist.
+// False if either does not exist or is closed to this user, as the original of a copied database
+// may be. It throws `io` if it cannot tell for another reason.
 bool is_same(const Path& one, const Path& other);
 
 // The first 16 KiB of a file, or nothing if there is no such file.

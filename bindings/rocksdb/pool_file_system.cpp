@@ -80,9 +80,12 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
     // The pool reuses its own space.
     IOStatus ReuseWritableFile(File name, File old, const FileOptions& options, Writable* file,
                                Debug debug) override {
-        if (!is_live_wal(name)) return target()->ReuseWritableFile(name, old, options, file, debug);
-        const IOStatus deleted = DeleteFile(old, options.io_options, debug);
-        return deleted.ok() ? NewWritableFile(name, options, file, debug) : deleted;
+        return guarded([&] {
+            if (!is_live_wal(name))
+                return target()->ReuseWritableFile(name, old, options, file, debug);
+            const IOStatus deleted = DeleteFile(old, options.io_options, debug);
+            return deleted.ok() ? NewWritableFile(name, options, file, debug) : deleted;
+        });
     }
 
     IOStatus DeleteFile(File name, Io io, Debug debug) override {
@@ -111,8 +114,7 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
                 refused_.check(from);
             }
             if (is_repair && Path(from).filename().native().starts_with("MANIFEST-"))
-                if (const auto open = database(); open && is_same(open->folder(), folder_of(from)))
-                    open->set_flushed_wals_aside();
+                set_flushed_wals_aside(folder_of(from));
             // Some tools of RocksDB replace CURRENT without the database's lock.
             if (auto current = marked_current(to)) {
                 current->original = CurrentFile::read(from).original;
@@ -176,13 +178,15 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
 
     IOStatus GetChildren(File folder, Io io, std::vector<std::string>* names,
                          Debug debug) override {
-        IOStatus status = target()->GetChildren(folder, io, names, debug);
-        std::lock_guard guard(mutex_);
-        for (const auto& [file, wal] : deleted_)
-            if (is_same(folder_of(file), folder) &&
-                std::ranges::count(*names, file.filename().native()) == 0)
-                names->push_back(file.filename());
-        return status;
+        return guarded([&] {
+            IOStatus status = target()->GetChildren(folder, io, names, debug);
+            std::lock_guard guard(mutex_);
+            for (const auto& [file, wal] : deleted_)
+                if (is_same(folder_of(file), folder) &&
+                    std::ranges::count(*names, file.filename().native()) == 0)
+                    names->push_back(file.filename());
+            return status;
+        });
     }
 
     IOStatus GetChildrenFileAttributes(File folder, Io io,
@@ -240,6 +244,20 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
         if (begun) return refused_.remove(refusal.lock);
         refusal.error = begun.error();
         refused_.add(refusal);
+    }
+
+    // A repair ignores a failure to move the MANIFEST, so its later calls must be refused too.
+    void set_flushed_wals_aside(const Path& folder) {
+        const auto open = database();
+        const auto done = caught_any([&] {
+            if (open && is_same(open->folder(), folder)) open->set_flushed_wals_aside();
+        });
+        if (done) return;
+        Error error = done.error();
+        error.code = Errc::io;  // Another code could make the repair abandon the pool.
+        std::lock_guard guard(mutex_);
+        refused_.add({lock_, folder, error, true});
+        throw Error(error);
     }
 
     // A restore takes no lock. Like DestroyDB, it must also work if the pool is lost or corrupt.

@@ -363,6 +363,41 @@ TEST_F(Plugin, ARepairReadsThePool) {
     }
 }
 
+TEST_F(Plugin, ARepairStopsAtAnUnreadableManifest) {
+    must(reopen());
+    must(put(3));
+    close();
+    fs::path manifest;
+    for (const fs::path& file : fs::directory_iterator("db"))
+        if (file.filename().native().starts_with("MANIFEST-")) manifest = file;
+    fs::remove(manifest);
+    fs::create_directory(manifest);
+    EXPECT_TRUE(says(rocksdb::RepairDB("db", options_), "which WAL files were flushed"));
+    fs::remove(manifest);
+    fs::create_symlink(manifest.filename(), manifest);
+    EXPECT_TRUE(says(rocksdb::RepairDB("db", options_), "which WAL files were flushed"));
+    fs::remove(manifest);
+    must(rocksdb::RepairDB("db", options_));
+    check_after_reopen();
+}
+
+TEST_F(Plugin, ACopyDoesNotTakeThePoolOfAnOriginalThatCannotBeExamined) {
+    fs::create_directory("disk");
+    fs::create_directory_symlink("disk", "link");
+    use_pool("link/pool?max_size_mb=16");
+    must(reopen());
+    must(put(3));
+    close();
+    fs::copy("db", "copy");
+    fs::remove("link");
+    fs::create_symlink("link", "link");
+    use_pool("disk/pool");
+    EXPECT_TRUE(says(reopen("copy"), "cannot tell whether"));
+    fs::remove("link");
+    fs::create_directory_symlink("disk", "link");
+    check_after_reopen();
+}
+
 // A database with ordinary files gets the damage of the pool in its WAL files.
 void damage(std::string target, const std::string& how) {
     if (target == "pool" && !fs::exists("pool")) target = ".log";
