@@ -1,10 +1,12 @@
 """The system refuses a resource, or the device had an unsafe shutdown."""
+import fcntl
 import json
 import os
 import pathlib
 import resource
 import struct
 import subprocess
+import threading
 import unittest
 
 from program import IO, OK, PROGRAM, REFUSED, ProgramTest
@@ -117,6 +119,16 @@ class UnsafeShutdown(ProgramTest):
         self.mark_unsafe()
         for _ in range(2):
             self.assertIn(b"a Raft log", self.expect(REFUSED, "accept-shutdown", self.pool).stderr)
+
+    def test_a_raft_member_cannot_accept_it_after_waiting_for_the_lock(self):
+        os.remove(self.pool)
+        subprocess.run([os.environ["RAFT_WRITER"], "sample", self.pool], check=True)
+        self.mark_unsafe()
+        with open(self.pool, "rb") as held:
+            fcntl.flock(held, fcntl.LOCK_EX)
+            threading.Timer(1, held.close).start()
+            done = self.expect(REFUSED, "accept-shutdown", self.pool, "--lock-timeout", "60000")
+        self.assertIn(b"a Raft log", done.stderr)
 
 
 if __name__ == "__main__":

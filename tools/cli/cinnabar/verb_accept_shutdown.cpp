@@ -9,21 +9,25 @@ namespace cinnabar::tool {
 
 namespace {
 
-// The writable open that follows reports any other error.
-Result<void> check_not_raft(const PoolOptions& options) {
+// On a DAX device only an open for writing notices an unsafe shutdown. So a Raft log is opened
+// without accepting one, whatever the read-only open reports.
+Result<Log> open_unless_raft(PoolOptions options) {
     OpenOptions reading;
     reading.read_only = true;
     reading.emulate = options.emulate;
-    const auto log = Log::open(options.path, reading);
-    if (!log || !log->report().unsafe_shutdown || !RaftLog::is_in(*log)) return {};
+    reading.lock_timeout = options.lock_timeout();
+    const auto is_raft = Log::open(options.path, reading).map(RaftLog::is_in);
+    if (!is_raft) return fail(with_lock_timeout(is_raft.error()));
+    options.accept_unsafe_shutdown = !*is_raft;
+    auto log = options.open(false);
+    if (log || !*is_raft || log.error().code != Errc::unsafe_shutdown) return log;
     return fail(Errc::unsafe_shutdown,
                 "the pool is a Raft log, whose member may have forgotten a vote or entries: remove "
                 "it from its cluster, and add it again with a new pool");
 }
 
 ExitCode accept_shutdown(const PoolOptions& options) {
-    if (auto ok = check_not_raft(options); !ok) return end_with(ok.error(), options.json);
-    auto log = options.open(false);
+    auto log = open_unless_raft(options);
     if (!log) return end_with(log.error(), options.json);
     const bool accepted = log->report().unsafe_shutdown;
     Json out = document(*log);
@@ -45,7 +49,6 @@ void add_accept_shutdown(CLI::App& program, Chosen& chosen) {
     auto* app = program.add_subcommand(
         "accept-shutdown", "Go on using a pool that may have lost records in an unsafe shutdown");
     auto options = std::make_shared<PoolOptions>();
-    options->accept_unsafe_shutdown = true;
     add_pool_options(*app, *options);
     run_when_chosen(*app, chosen, [options] { return accept_shutdown(*options); });
 }
