@@ -115,6 +115,9 @@ func (s *Store) checkSource(source sourceSummary) error {
 			"in another form: leave it out, and copy it with SetUint64 or Set", source.ambiguousKey)
 	}
 	earlier, err := s.pool.handle.value(s.group, sourceKey)
+	if err != nil && err != ErrKeyNotFound {
+		return err
+	}
 	if err == nil && source.isEmpty() && string(earlier) != source.fingerprint() {
 		return errorOf(ErrInvalid,
 			"the source is empty, unlike that of the unfinished import: check its path")
@@ -133,7 +136,9 @@ func (s *Store) checkHasAllOf(source sourceSummary) error {
 		hasAll, err = s.isAsNewAs(source)
 	}
 	for key, value := range source.values {
-		if _, err := s.Get([]byte(key)); err == ErrKeyNotFound && len(value) != 0 {
+		if _, err := s.Get([]byte(key)); err != nil && err != ErrKeyNotFound {
+			return err
+		} else if err != nil && len(value) != 0 {
 			hasAll = false
 		}
 	}

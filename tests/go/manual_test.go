@@ -34,6 +34,16 @@ func TestManualFirstExample(t *testing.T) {
 	}
 }
 
+func TestManualFirstExampleStartsNoEmptyLogInDoubt(t *testing.T) {
+	command := exec.Command(example(t, "first"))
+	command.Dir = t.TempDir()
+	must(t, os.Symlink("snapshots", filepath.Join(command.Dir, "snapshots")))
+	output, _ := command.CombinedOutput()
+	if _, err := os.Stat(filepath.Join(command.Dir, "raft.pool")); !os.IsNotExist(err) {
+		t.Fatalf("the pool was created: %s", output)
+	}
+}
+
 func submatches(pattern, text string) string {
 	var all strings.Builder
 	for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1) {

@@ -15,7 +15,7 @@ import (
 func main() {
 	// The first start leaves a directory of snapshots. After it, a missing pool is an error.
 	_, err := os.Stat("snapshots")
-	options := raftstore.Options{MustExist: err == nil}
+	options := raftstore.Options{MustExist: !os.IsNotExist(err)}
 	store, err := raftstore.Open("raft.pool", options) // It replaces raftboltdb.NewBoltStore.
 	check(err)
 	defer store.Close()

@@ -167,7 +167,7 @@ func run(name, host string, bootstrap bool) error {
 	// With the member's name in the pool, no other member can start on it by mistake.
 	// The first start leaves a directory of snapshots. After it, a missing pool is an error.
 	_, err := os.Stat(filepath.Join(name, "snapshots"))
-	options := raftstore.Options{Member: name, MustExist: err == nil}
+	options := raftstore.Options{Member: name, MustExist: !os.IsNotExist(err)}
 	store, err := raftstore.Open(filepath.Join(name, "raft.pool"), options)
 	if err != nil {
 		return err
