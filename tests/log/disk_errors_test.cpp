@@ -16,6 +16,9 @@
 #include "os/extents.hpp"
 #include "os/mapping.hpp"
 #include "os/stale_blocks.hpp"
+#include "os/sync_owner.hpp"
+#include "pool/pmemobj/metadata.hpp"
+#include "pool/pool.hpp"
 
 namespace {
 
@@ -455,6 +458,131 @@ TEST_P(DiskErrors, WritingBehindDoesNotTakeTheErrorFromAForce) {
     expect_appends_to_last();
 }
 
+TEST_P(DiskErrors, AFailedWriteBehindFailsEveryLaterCall) {
+    using Call = std::function<bool(Log&)>;
+    const std::vector<Call> calls = {
+        [](Log& log) { return log.grow(kPoolBytes + 2 * kMegabyte).has_value(); },
+        [](Log& log) { return log.add_stream("t", Writers::one).has_value(); },
+        [](Log& log) { return log.close().has_value(); }};
+    for (const Call& call : calls) {
+        std::filesystem::remove(pool());
+        create();
+        Log log = must(Log::open(pool()));
+        must(log.grow(kPoolBytes + kMegabyte));
+        Stream bulk = must(log.add_stream("bulk", Writers::one));
+        must(must(log.stream("s")).append(pattern(0, 100)));
+        bool has_failed = false;
+        around_write_back = [&](const std::function<int()>& write) {
+            reject_writes();
+            has_failed |= write() != 0;
+            heal();
+        };
+        for (int i = 0; i < 2000 && !has_failed; ++i)
+            std::ignore = bulk.append(pattern(0, kRecordBytes), lazy());
+        around_write_back = nullptr;
+        ASSERT_TRUE(has_failed);
+        EXPECT_FALSE(call(log)) << &call - calls.data();
+    }
+    expect_appends_to_last();
+}
+
+TEST_P(DiskErrors, ASyncReportsTheErrorThatAWriteBackHasTaken) {
+    std::ofstream(pool()) << std::string(4096, 'a');
+    const os::File file = must(os::File::open(pool(), O_RDWR));
+    must(file.sync());
+    must(file.write(0, pattern(0, 4096)));
+    reject_writes();
+    EXPECT_EQ(code_of(file.syncs()->write_back({0, 4096})), Errc::io);
+    heal();
+    for (int attempt = 0; attempt < 2; ++attempt) EXPECT_EQ(code_of(file.sync()), Errc::io);
+    EXPECT_EQ(code_of(file.write_through(0, pattern(1, 8))), Errc::io);
+}
+
+TEST_P(DiskErrors, ALazyAppendWithinASegmentWaitsForNoWrite) {
+    must(Log::create(pool(), {.pool_bytes = 48 * kMegabyte, .segment_bytes = 8 * kMegabyte}));
+    Log log = must(Log::open(pool()));
+    Stream events = must(log.add_stream("events", Writers::one));
+    must(must(log.add_stream("audit", Writers::one)).append(pattern(0, 100)));
+    must(events.append(pattern(0, 2 * kMegabyte + 1)));  // It sets the feature bit of runs.
+    int waits = 0;
+    before_sync = [&] { ++waits; };
+    around_write_back = [&](const std::function<int()>& write) { waits += 1 + write(); };
+    append_lazily(events, 2000);
+    const Lsn last = append_lazily(events, 1, 2 * kMegabyte + 1);
+    EXPECT_EQ(waits, 0);
+    before_sync = nullptr;
+    must(events.force(last));
+    EXPECT_GT(waits, 4);  // The force has written the backlog in steps, outside of group commit.
+}
+
+TEST_P(DiskErrors, AnAppendAfterAnotherWriteBackAndAShutdownReturnsAnError) {
+    create();
+    Log log = must(Log::open(pool()));
+    Stream stream = must(log.stream("s"));
+    must(stream.force(append_lazily(stream, 5, 100)));
+    append_lazily(stream, 2, 100);
+    write_back(pool());
+    shut_down();
+    const auto lsn = stream.append(pattern(0, 100), lazy());
+    EXPECT_FALSE(lsn && stream.force(*lsn));
+}
+
+TEST_P(DiskErrors, ReadersGetErrorsForPagesThatHaveLeftTheMemory) {
+    create();
+    Log log = must(Log::open(pool()));
+    Stream stream = must(log.stream("s"));
+    Log live = must(Log::open(pool(), {.read_only = true}));
+    std::array readers = {must(stream.read()), must(must(live.stream("s")).read())};
+    for (Reader& reader : readers) must(reader.next());
+    const Lsn last = append_lazily(stream, 1000);
+    must(stream.force(last));
+    reclaim_pages();
+    shut_down();
+    reject_writes();
+    std::this_thread::sleep_for(milliseconds(30));  // The readers' last probes expire.
+    for (Reader& reader : readers) EXPECT_FALSE(reader.next());
+    EXPECT_FALSE(stream.read(last));
+    EXPECT_EQ(code_of(must(live.stream("s")).read(last)), Errc::io);
+}
+
+TEST_P(DiskErrors, WhatARestartBesideAReaderHasRecoveredIsOnTheDevice) {
+    must(Log::create(pool(), {.pool_bytes = 24 * kMegabyte, .segment_bytes = 256 << 10}));
+    {
+        Log log = must(Log::open(pool()));
+        Stream stream = must(log.add_stream("s", Writers::one));
+        append_patterns(stream, 0, 10, kRecordBytes);
+        must(stream.force(append_lazily(stream, 160, 60'000)));  // It passes the first 8 MiB.
+        must(stream.force(append_lazily(stream, 1, 60'000)));
+        while (stream.append(pattern(0, 100))->value % (256 << 10) > (64 << 10)) continue;
+        const Lsn last = append_lazily(stream, 20);
+        map_as_a_reader(pool());
+        reject_writes();
+        EXPECT_FALSE(stream.force(last));
+        heal();
+    }
+    // This opens the pool without recovery, which must not make the next open trust the cache.
+    must(must(pool::Pool::open(pool(), {})).close());
+    expect_appends_to_last();
+}
+
+TEST_P(DiskErrors, ARestartReadsAndWritesLittleAlsoBesideAReader) {
+    const auto counted = [](const char* wanted) {
+        std::ifstream counters("/proc/thread-self/io");
+        uint64_t bytes = 0;
+        for (std::string name; counters >> name >> bytes && name != wanted;) continue;
+        return bytes;
+    };
+    must(Log::create(pool(), {.pool_bytes = 96 * kMegabyte}));
+    for (const bool has_reader : {false, true}) {
+        must(pool::clear_clean_mark(must(os::File::open(pool(), O_RDWR))));
+        if (has_reader) map_as_a_reader(pool());
+        const uint64_t read = counted("read_bytes:"), written = counted("write_bytes:");
+        must(must(Log::open(pool())).close());
+        EXPECT_LT(counted("read_bytes:") - read, 24 * kMegabyte);
+        EXPECT_LT(counted("write_bytes:") - written, 8 * kMegabyte);
+    }
+}
+
 TEST_P(DiskErrors, ACloseReportsAnErrorThatNoForceHasSeen) {
     create();
     Log log = must(Log::open(pool()));
@@ -510,6 +638,42 @@ TEST_P(DiskErrors, WhereLibpmemobjWritesItselfAnAbortSaysWhy) {
     EXPECT_EQ(code_of(Log::open(pool())), Errc::io);
     remount();
     expect_appends_to_last();
+}
+
+class SharedBlocks : public DiskErrors {
+  protected:
+    uint64_t disk_bytes() const override { return 320 * kMegabyte; }
+
+    void make_snapshot() const {
+        const os::File copy = must(os::File::open(path() / "snapshot", O_WRONLY | O_CREAT));
+        constexpr unsigned long kCloneRequest = _IOW(0x94, 9, int);
+        ASSERT_EQ(
+            ::ioctl(copy.descriptor(), kCloneRequest, must(os::File::open(pool())).descriptor()),
+            0);
+        must(copy.sync());
+    }
+};
+INSTANTIATE_TEST_SUITE_P(Log, SharedBlocks, testing::Values("btrfs", "xfs"), name_of_file_system);
+
+TEST_P(SharedBlocks, APoolThatASnapshotSharesOpensAndAFullDiskGivesAnError) {
+    must(Log::create(pool(), {.pool_bytes = 150 * kMegabyte}));
+    must(must(Log::open(pool())).add_stream("s", Writers::one));
+    make_snapshot();
+    Log log = must(Log::open(pool()));
+    Stream stream = must(log.stream("s"));
+    const Lsn kept = append_lazily(stream, 5, 200);
+    must(stream.force(kept));
+    append_lazily(stream, 2, 200);
+    fill_with(path() / "filler");
+    write_back(pool());
+    Result<Lsn> last;
+    for (int i = 0; i < 400'000 && last; ++i) last = stream.append(pattern(0, 200), lazy());
+    EXPECT_EQ(code_of(last), Errc::io);
+    std::ignore = log.close();
+    std::filesystem::remove(path() / "filler");
+    os::sync_file_system(must(os::File::open(path())).descriptor());
+    log = must(Log::open(pool()));
+    EXPECT_EQ(read_all(must(log.stream("s"))).at(4).lsn, kept);
 }
 
 }  // namespace

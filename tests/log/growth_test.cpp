@@ -7,6 +7,7 @@
 #include "log/fixture.hpp"
 #include "log/msync.hpp"
 #include "pool/file/growth.hpp"
+#include "pool/pmemobj/layout.hpp"
 #include "pool/pmemobj/metadata.hpp"
 
 namespace cinnabar::log_test {
@@ -30,6 +31,49 @@ class Growing : public LogTest {
     }
 };
 INSTANTIATE_TEST_SUITE_P(Log, Growing, kBoth, medium_name);
+
+// Release 0.5.0 could take the later steps of a growth although an earlier write had failed.
+TEST_P(Growing, APoolOpensWhicheverWritesOfAGrowthWereLost) {
+    const auto head_of = [](const std::filesystem::path& path) {
+        std::vector<std::byte> head(4 * kMegabyte);
+        must(must(os::File::open(path)).read(0, head));
+        return head;
+    };
+    create(kSegment);
+    Log log = open();
+    {
+        Stream stream = must(log.add_stream("s", Writers::one));
+        append_patterns(stream, 0, 10, 1000);
+    }
+    must(log.grow(9 * kMegabyte));
+    const std::vector<std::byte> before = head_of(path_);
+    must(log.grow(12 * kMegabyte));
+    must(log.close());
+    const uint64_t catalogue = pool::stated_catalogue_offset(must(os::File::open(path_)));
+    const std::array<ByteRange, 4> writes = {
+        pool::heap_size_range(),
+        {pool::kFirstZoneOffset, sizeof(pool::ZoneHeader)},
+        {pool::kFirstZoneOffset + sizeof(pool::ZoneHeader), 1024},
+        {catalogue, sizeof(format::Superblock)}};
+    const std::vector<std::byte> after = head_of(path_);
+    for (unsigned lost = 1; lost < 1U << writes.size(); ++lost) {
+        SCOPED_TRACE(lost);
+        const std::filesystem::path copy = folder_ / "copy";
+        std::filesystem::copy_file(path_, copy, std::filesystem::copy_options::overwrite_existing);
+        const os::File file = must(os::File::open(copy, O_RDWR));
+        for (size_t i = 0; i < writes.size(); ++i)
+            if (const auto [offset, bytes] = writes[i]; (lost >> i & 1U) != 0)
+                must(file.write(offset, Bytes(before).subspan(offset, bytes)));
+        Log reading = must(Log::open(copy, read_only()));
+        EXPECT_EQ(read_all(must(reading.stream("s"))).size(), 10U);
+        must(open_at(copy).grow(12 * kMegabyte));
+        EXPECT_EQ(records_in(copy), 10U);
+        const std::vector<std::byte> repaired = head_of(copy);
+        for (const auto& [offset, bytes] : std::span(writes).first(3))
+            EXPECT_TRUE(std::ranges::equal(Bytes(repaired).subspan(offset, bytes),
+                                           Bytes(after).subspan(offset, bytes)));
+    }
+}
 
 TEST_P(Growing, AFullPoolGoesOnAfterEachGrowth) {
     create(kSegment);

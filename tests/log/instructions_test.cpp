@@ -51,6 +51,12 @@ class LogInstructions : public LogTest {
         if (!steps.empty() && steps.back().address == SYS_futex) steps.pop_back();
     }
 
+    // It is also so slow that each proof of a writable page has expired (os/writable_pages.hpp).
+    static Steps without_proofs(Steps steps) {
+        std::erase_if(steps, [](const Executed& step) { return step.address == SYS_madvise; });
+        return steps;
+    }
+
     // Where they begin, if they are one after another of this kind and so many bytes in all, each
     // once; null if they are not.
     static const std::byte* run_of(Steps steps, Kind kind, uint64_t bytes) {
@@ -91,8 +97,10 @@ TEST_P(LogInstructions, AForcedRecordIsDurableWhenItsAppendReturns) {
             SCOPED_TRACE(testing::PrintToString(steps));
             if (GetParam().emulate == Emulate::no) {
                 drop_wake_up(steps);
-                // A record that is alone in its sync is written with a system call.
-                ASSERT_EQ(steps.size(), 4u);
+                // A record that is alone in its sync is written with a system call. The last call
+                // is for the word that tells readers of the record.
+                ASSERT_EQ(steps.size(), 5u);
+                EXPECT_EQ(steps[4].address, static_cast<uintptr_t>(SYS_madvise));
                 EXPECT_EQ(steps[2].address, static_cast<uintptr_t>(SYS_pwrite64));
                 steps.erase(steps.begin(), steps.begin() + 3);
                 EXPECT_EQ(steps[0].kind, Kind::msync);
@@ -117,11 +125,12 @@ TEST_P(LogInstructions, ALazyRecordIsDurableOnceItIsForced) {
     Stream stream = must(log.add_stream("s", Writers::many));
     // The first record after a sync may be written with a system call, and the next takes a fault.
     Lsn last = must(stream.append(pattern(0, kRecord), lazy()));
-    EXPECT_EQ(second_of_two([&](Bytes record) { last = must(stream.append(record, lazy())); }),
+    EXPECT_EQ(without_proofs(
+                  second_of_two([&](Bytes record) { last = must(stream.append(record, lazy())); })),
               Steps{});
     must(stream.force(last));
     last = must(stream.append(pattern(3, kRecord), lazy()));
-    Steps steps = medium::single_step({}, [&] { must(stream.force(last)); });
+    Steps steps = without_proofs(medium::single_step({}, [&] { must(stream.force(last)); }));
     SCOPED_TRACE(testing::PrintToString(steps));
     if (GetParam().emulate == Emulate::no) {
         drop_wake_up(steps);

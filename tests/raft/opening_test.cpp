@@ -1,9 +1,12 @@
 // Pools that must not be opened: another member's, a copy, a corrupt one.
+#include <sys/resource.h>
+
 #include <future>
 #include <sstream>
 
 #include "cinnabar/copy.hpp"
 #include "cinnabar/mirror.hpp"
+#include "os/file.hpp"
 #include "raft/fixture.hpp"
 
 namespace cinnabar::raft_test {
@@ -260,6 +263,35 @@ TEST_F(RaftOpening, NoPoolIsCreatedBesideItsMirror) {
     EXPECT_EQ(code_of(RaftLog::open(path_, options_)), Errc::not_found);
     EXPECT_FALSE(std::filesystem::exists(path_));
     must(RaftLog::open(folder_ / "another member", options_));
+}
+
+TEST_F(RaftOpening, ASearchForTheMirrorThatFailsCreatesNoPool) {
+    options_.open.emulate = Emulate::no;
+    close();
+    must(set_mirror(path_, folder_ / "mirror"));
+    std::filesystem::remove(path_);
+    rlimit usual = {};
+    ::getrlimit(RLIMIT_NOFILE, &usual);
+    const auto first_free = static_cast<rlim_t>(os::Descriptor::open("/", O_RDONLY).get());
+    for (const rlim_t spare : {0U, 1U}) {
+        const rlimit few{first_free + spare, usual.rlim_max};
+        ::setrlimit(RLIMIT_NOFILE, &few);
+        const auto opened = RaftLog::open(path_, options_);
+        ::setrlimit(RLIMIT_NOFILE, &usual);
+        EXPECT_TRUE(contains(message_of(opened), "search for a mirror")) << message_of(opened);
+        EXPECT_FALSE(std::filesystem::exists(path_));
+    }
+}
+
+TEST_F(RaftOpening, TheSearchForAMirrorKeepsTheProgramsLocksOnOtherFiles) {
+    const os::File database = must(os::File::open(folder_ / "database", O_RDWR | O_CREAT));
+    must(database.resize(9 * kMegabyte));
+    struct flock lock = {};
+    lock.l_type = F_WRLCK;
+    ASSERT_EQ(::fcntl(database.descriptor(), F_SETLK, &lock), 0);
+    for (const char* name : {"second", "third"}) must(RaftLog::open(folder_ / name, options_));
+    ASSERT_EQ(::fcntl(database.descriptor(), F_OFD_GETLK, &lock), 0);
+    EXPECT_EQ(lock.l_type, F_WRLCK);
 }
 
 TEST_F(RaftOpening, AMemberGoesOnAndRestartsWhileItsArchiveIsAway) {

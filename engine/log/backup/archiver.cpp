@@ -2,6 +2,7 @@
 
 #include "base/check.hpp"
 #include "log/backup/same_history.hpp"
+#include "os/mapping.hpp"
 
 namespace cinnabar::log {
 
@@ -12,11 +13,22 @@ auto state_of_folder(const Archive& archive) {
     return std::pair(archive.folder(), std::filesystem::last_write_time(archive.folder(), ignored));
 }
 
+// On a disk it also asks for the segment's pages. A mirror has done that already.
+Result<Segment> pin_readable(ReadableStream& stream, uint64_t base_lsn) {
+    auto segment = stream.pin(base_lsn);
+    if (!segment || !segment->is_on_disk || stream.space()->mirror != nullptr ||
+        os::find_unreadable(segment->life.base, segment->life.segment_bytes).empty())
+        return segment;
+    return fail(about_lsn(Errc::io, base_lsn, stream.name(),
+                          "cannot be read for the archive; repair the device or mount its file "
+                          "system again, and open the log again"));
+}
+
 Beginning beginning_at(ReadableStream& stream, uint64_t base_lsn) {
     constexpr uint64_t kBytes = 4096;
     const uint64_t end = std::min(stream.durable(), base_lsn + kBytes);
     if (end <= base_lsn) return {};
-    const auto segment = stream.pin(base_lsn);
+    const auto segment = pin_readable(stream, base_lsn);
     return segment ? beginning_of(segment->life, end) : Beginning();
 }
 
@@ -24,13 +36,13 @@ Beginning beginning_at(ReadableStream& stream, uint64_t base_lsn) {
 Result<bool> is_history_of(ReadableStream& stream, const ArchivedSegment& newest) {
     const uint64_t end = stream.published(), next = newest.life.end_lsn();
     if (newest.end_lsn > end) return false;
-    const auto same = stream.pin(newest.life.base_lsn);
+    const auto same = pin_readable(stream, newest.life.base_lsn);
     if (same)
         return is_later_state_of(
             newest, SegmentSource(*stream.space()).repaired(*same, newest.end_lsn).life);
     if (same.error().code != Errc::below_low_water) return fail(same.error());
     if (next >= end) return true;
-    const auto successor = stream.pin(next);
+    const auto successor = pin_readable(stream, next);
     if (!successor && successor.error().code != Errc::below_low_water)
         return fail(successor.error());
     return !successor || can_follow(newest, successor->life, end);
@@ -180,7 +192,7 @@ Result<void> Archiver::copy(const Archive& archive, ReadableStream& stream, form
     if (done) done = archive.store_tables(tables);
     if (done) done = store_run(archive);
     for (uint64_t lsn = range.begin; done && lsn < range.end; lsn += stream.span()) {
-        const auto segment = stream.pin(lsn);
+        const auto segment = pin_readable(stream, lsn);
         if (!segment) return fail(segment.error());
         pinned.push_back(*segment);
         const uint64_t next = lsn + stream.span();

@@ -1,6 +1,6 @@
 """The life of pools and nodes, with a kill, under the hardening of systemd and of containers.
 
-The filter of system calls is that of the unit in OPERATING.md, without its optional `mincore`."""
+The filter of system calls is that of the unit in OPERATING.md."""
 import ctypes
 import os
 import re
@@ -53,7 +53,7 @@ def allowed_calls(unit):
                 for call in (expand(groups[name]) if name.startswith("@") else [name])}
 
     allowed, denied, optional = re.findall(r"^SystemCallFilter=~?(.*)", unit, re.M)
-    return (expand(allowed.split()) - expand(denied.split()) | set(optional.split())) - {"mincore"}
+    return expand(allowed.split()) - expand(denied.split()) | set(optional.split())
 
 
 @pytest.fixture(params=[(b"proc", b"hidepid=invisible,subset=pid"), (b"tmpfs", b"")],
