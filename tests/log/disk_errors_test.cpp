@@ -531,7 +531,9 @@ TEST_P(DiskErrors, ReadersGetErrorsForPagesThatHaveLeftTheMemory) {
     create();
     Log log = must(Log::open(pool()));
     Stream stream = must(log.stream("s"));
-    Log live = must(Log::open(pool(), {.read_only = true}));
+    OpenOptions reading;
+    reading.read_only = true;
+    Log live = must(Log::open(pool(), reading));
     std::array readers = {must(stream.read()), must(must(live.stream("s")).read())};
     for (Reader& reader : readers) must(reader.next());
     const Lsn last = append_lazily(stream, 1000);

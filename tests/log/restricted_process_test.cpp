@@ -74,7 +74,7 @@ TEST_P(RestrictedProcess, CreatesMirrorsAndRecoversWithoutAnotherProcess) {
         log = open_at(killed);
         EXPECT_EQ(read_all(must(log.stream("s"))).size(), 10U);
         must(set_mirror(path_, folder_ / "mirror"));
-        must(Log::create(folder_ / "other", {.pool_bytes = kPoolBytes}));
+        must(Log::create(folder_ / "other", {.pool_bytes = 2 * kPoolBytes}));
     });
 }
 

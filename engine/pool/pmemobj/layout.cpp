@@ -76,7 +76,6 @@ Result<std::optional<ByteRange>> find_damaged_chunk_in(const ReadAt& read, uint6
         const uint64_t offset = zone_offset + sizeof(zone) + at * sizeof(ChunkHeader);
         ChunkHeader chunk;
         if (auto done = read(offset, &chunk, sizeof(chunk)); !done) return fail(done.error());
-        if (has_grown && at != 0 && chunk == ChunkHeader{}) break;
         if (chunk.chunks == 0 || chunk.chunks > zone.chunks - at || chunk.type == 0 ||
             chunk.type > kLastChunkType || chunk.flags > kChunkFlags)
             return ByteRange{offset, sizeof(chunk)};

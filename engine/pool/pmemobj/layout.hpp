@@ -140,8 +140,7 @@ std::optional<ByteRange> find_damaged_log(Bytes lanes, uint64_t file_offset,
 using ReadAt = std::function<Result<void>(uint64_t offset, void* to, size_t length)>;
 
 // The first word of the heap's chain of chunks that cannot be. If a growth was interrupted, a zone
-// may be shorter than the heap allows. If release 0.5.0 has missed a failed write, the chain may
-// end before its zone does.
+// may be shorter than the heap allows.
 Result<std::optional<ByteRange>> find_damaged_chunk(const ReadAt& read, uint64_t heap_offset,
                                                     uint64_t heap_bytes, bool has_grown);
 

@@ -73,7 +73,9 @@ Result<std::unique_ptr<PoolMapping>> PoolMapping::open(PoolLock& lock, const Pro
         if (auto done = check_lanes(lock.file(), probed.catalogue_offset); !done)
             return fail(std::move(done.error()));
     if (auto done = mapping->map_for_log(); !done) return fail(std::move(done.error()));
-    if (auto done = mapping->open_pmemobj(options); !done) return fail(std::move(done.error()));
+    // libpmemobj dies of a heap that lags, which only an open for writing has repaired.
+    if (mapping->copy_ || !options.read_only || !probed.heap_lags)
+        if (auto done = mapping->open_pmemobj(options); !done) return fail(std::move(done.error()));
     Result<void> done;
     if (options.read_only)
         done = mapping->map_privately(probed.catalogue_offset);

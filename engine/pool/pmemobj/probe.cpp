@@ -311,8 +311,14 @@ Result<void> Prober::locate_catalogue() {
         found_.heap_lags ? found_.file_bytes - heap_offset_ : descriptor.heap_bytes;
     const auto damaged = find_damaged_chunk(heap_offset_, heap_bytes, has_grown);
     if (!damaged) return fail(damaged.error());
-    if (*damaged)
-        return corrupt((*damaged)->offset_bytes, (*damaged)->length_bytes, "libpmemobj's heap");
+    if (!*damaged) return {};
+    const auto [offset, length] = **damaged;
+    // The header of the block that a growth adds may have been the write that was lost.
+    if (!has_grown || length != sizeof(ChunkHeader) ||
+        offset == kFirstZoneOffset + sizeof(ZoneHeader) ||
+        file_.read_value<ChunkHeader>(offset) != ChunkHeader{})
+        return corrupt(offset, length, "libpmemobj's heap");
+    found_.heap_lags = true;
     return {};
 }
 

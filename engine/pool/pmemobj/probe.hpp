@@ -17,7 +17,7 @@ struct Probed {
     uint64_t catalogue_offset = 0;  // in the file
     uint64_t file_bytes = 0;
     bool is_longer = false;  // The file is longer than that, because a growth was interrupted.
-    bool heap_lags = false;  // A growth has gone on, although the heap's new size was not written.
+    bool heap_lags = false;  // A growth has gone on, although a write to the heap had failed.
     std::string file_system;
     Domain domain = Domain::page;  // of a shared mapping
     bool can_sync_fail = false;    // It is in the page domain, and has a device.
