@@ -85,12 +85,14 @@ FileWrites::Target FileWrites::target_of(std::byte* to, uint64_t length) const {
 // --- Through the mapping ------------------------------------------------------------------------
 
 template <class Store>
-bool FileWrites::try_store(const Target& target, const Store& store) {
+bool FileWrites::try_store(const Target& target, const Store& store,
+                           std::chrono::microseconds proof_lasts) {
     using Access = os::WritablePages::Access;
     if (target.cache != nullptr && !target.cache->overwrites_in_place()) return false;
     os::WritablePages& pages =
         target.cache != nullptr ? target.cache->syncs().writable_pages() : pages_without_cache_;
-    const Access access = pages.try_store({target.to, target.length}, target.offset, store);
+    const Access access =
+        pages.try_store({target.to, target.length}, target.offset, proof_lasts, store);
     if (access == Access::fails) record_failed_store(target);
     return access != Access::excluded;
 }
@@ -186,10 +188,10 @@ void FileWrites::store_frame(std::byte* to, const FrameWords& header, std::span<
 }
 
 // The kernel copies an aligned word in one piece too.
-void FileWrites::store_word(uint64_t& word, uint64_t value) {
+void FileWrites::store_word(uint64_t& word, uint64_t value, std::chrono::microseconds proof_lasts) {
     const Target target = target_of(reinterpret_cast<std::byte*>(&word), sizeof word);
     const auto store = [&] { store_shared(word, value); };
-    if (try_store(target, store)) return;
+    if (try_store(target, store, proof_lasts)) return;
     if (!accepts_calls(target)) return store_without_call(target, store);
     write(target, 0, std::as_bytes(std::span(&value, 1)));
 }
@@ -197,7 +199,7 @@ void FileWrites::store_word(uint64_t& word, uint64_t value) {
 void FileWrites::raise_word(uint64_t& word, uint64_t value) {
     if (load_shared(word) >= value) return;
     const std::lock_guard lock(raising_);
-    if (load_shared(word) < value) store_word(word, value);
+    if (load_shared(word) < value) store_word(word, value, os::WritablePages::kProofLastsAfterSync);
 }
 
 void FileWrites::copy(std::byte* to, Bytes from) {

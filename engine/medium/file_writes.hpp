@@ -36,11 +36,14 @@ class FileWrites {
     // These are as in Medium. The sync fails if a write or a sync of either file has.
     void store_frame(std::byte* to, const FrameWords& header, std::span<const Bytes> parts,
                      uint32_t seed, StoreKind kind);
-    void store_word(uint64_t& word, uint64_t value);
+    void store_word(uint64_t& word, uint64_t value) {
+        store_word(word, value, os::WritablePages::kProofLasts);
+    }
     void copy(std::byte* to, Bytes from);
     void zero(std::byte* to, size_t length);
     Result<void> sync(Bytes mapped);
-    // As store_word, unless the word is greater already.
+    // As store_word, unless the word is greater already. It announces a sync that has just
+    // succeeded.
     void raise_word(uint64_t& word, uint64_t value);
 
     // Small frames are then written with system calls too.
@@ -61,9 +64,11 @@ class FileWrites {
     Target target_of(std::byte* to, uint64_t length) const;
     // `store` goes through the mapping. The first returns false if a system call must do it.
     template <class Store>
-    bool try_store(const Target& target, const Store& store);
+    bool try_store(const Target& target, const Store& store,
+                   std::chrono::microseconds proof_lasts = os::WritablePages::kProofLasts);
     template <class Store>
     void store_without_call(const Target& target, const Store& store);
+    void store_word(uint64_t& word, uint64_t value, std::chrono::microseconds proof_lasts);
     static bool accepts_calls(const Target& target);
     void write_frame(const Target& target, std::span<std::byte> staging, const FrameWords& header,
                      std::span<const Bytes> parts, uint32_t seed);

@@ -7,13 +7,6 @@
 
 namespace cinnabar::os {
 
-namespace {
-
-// A busy writer fills a page in less time. A write-back and a failure of the file system take more.
-constexpr std::chrono::microseconds kProofHoldsFor{50};
-
-}  // namespace
-
 WritablePages::Exclusion::Exclusion(WritablePages& pages, ByteRange range)
     : pages_(pages), range_(range) {
     const std::lock_guard lock(pages_.mutex_);
@@ -26,7 +19,18 @@ WritablePages::Exclusion::~Exclusion() {
     Exclusion** link = &pages_.exclusions_;
     while (*link != this) link = &(*link)->next_;
     *link = next_;
-    ++pages_.epoch_;
+    pages_.revoke_proofs(range_);
+}
+
+// A write-back protects whole folios, and none crosses a multiple of 2 MiB.
+void WritablePages::revoke_proofs(ByteRange range) {
+    constexpr uint64_t kFolioBytesMax = uint64_t{2} << 20;
+    const uint64_t first = range.offset_bytes / kFolioBytesMax;
+    const uint64_t last = (range.offset_bytes + range.length_bytes) / kFolioBytesMax;
+    ++epoch_;
+    for (Proof& proof : proofs_)
+        if (const uint64_t folio = proof.offset / kFolioBytesMax; folio >= first && folio <= last)
+            proof = {};
 }
 
 bool WritablePages::is_excluded(ByteRange range) const {
@@ -41,7 +45,7 @@ bool WritablePages::is_excluded(ByteRange range) const {
 
 // Pages count as 4 KiB here, because a larger page only needs more proofs.
 WritablePages::Access WritablePages::prove(std::unique_lock<SpinningMutex>& lock, Bytes mapped,
-                                           uint64_t offset) {
+                                           uint64_t offset, std::chrono::microseconds proof_lasts) {
     constexpr uintptr_t kPageBytes = 4096;
     if (exclusions_ != nullptr && is_excluded({offset, mapped.size()})) return Access::excluded;
     const auto begin = reinterpret_cast<uintptr_t>(mapped.data());
@@ -49,7 +53,7 @@ WritablePages::Access WritablePages::prove(std::unique_lock<SpinningMutex>& lock
     const Clock::time_point now = Clock::now();
     const auto is_proven = [&](uintptr_t page) {
         const Proof& proof = proofs_[page % proofs_.size()];
-        return proof.page == page && proof.epoch == epoch_ && now - proof.time < kProofHoldsFor;
+        return proof.page == page && now - proof.time < proof_lasts;
     };
     if (last - first <= 1 && is_proven(first) && is_proven(last)) return Access::granted;
 
@@ -59,7 +63,8 @@ WritablePages::Access WritablePages::prove(std::unique_lock<SpinningMutex>& lock
     lock.lock();
     if (!is_writable) return Access::fails;
     if (epoch != epoch_) return Access::excluded;
-    for (const uintptr_t page : {first, last}) proofs_[page % proofs_.size()] = {page, epoch, now};
+    proofs_[first % proofs_.size()] = {first, offset, now};
+    proofs_[last % proofs_.size()] = {last, offset + mapped.size() - 1, now};
     return Access::granted;
 }
 

@@ -51,7 +51,7 @@ class LogInstructions : public LogTest {
         if (!steps.empty() && steps.back().address == SYS_futex) steps.pop_back();
     }
 
-    // It is also so slow that each proof of a writable page has expired (os/writable_pages.hpp).
+    // It is also so slow that the proof of a writable page may expire (os/writable_pages.hpp).
     static Steps without_proofs(Steps steps) {
         std::erase_if(steps, [](const Executed& step) { return step.address == SYS_madvise; });
         return steps;
@@ -97,10 +97,9 @@ TEST_P(LogInstructions, AForcedRecordIsDurableWhenItsAppendReturns) {
             SCOPED_TRACE(testing::PrintToString(steps));
             if (GetParam().emulate == Emulate::no) {
                 drop_wake_up(steps);
-                // A record that is alone in its sync is written with a system call. The last call
-                // is for the word that tells readers of the record.
-                ASSERT_EQ(steps.size(), 5u);
-                EXPECT_EQ(steps[4].address, static_cast<uintptr_t>(SYS_madvise));
+                steps = without_proofs(steps);
+                // A record that is alone in its sync is written with a system call.
+                ASSERT_EQ(steps.size(), 4u);
                 EXPECT_EQ(steps[2].address, static_cast<uintptr_t>(SYS_pwrite64));
                 steps.erase(steps.begin(), steps.begin() + 3);
                 EXPECT_EQ(steps[0].kind, Kind::msync);

@@ -29,7 +29,7 @@ Result<void> FrameSource::move_to(uint64_t lsn) {
 Result<format::Frame> FrameSource::frame_at(uint64_t lsn) {
     for (;; unpin()) {
         if (auto moved = move_to(lsn); !moved) return fail(std::move(moved.error()));
-        if (pinned_->is_on_disk) probe_.probe_frame(pinned_->life, lsn);
+        if (pinned_->is_on_disk) stream_.pages().probe_frame(pinned_->life, lsn);
         format::Frame frame = read_in(pinned_->life, lsn);
         if (!frame.is_valid()) [[unlikely]]
             frame = read_in_mirror(lsn).value_or(frame);
@@ -57,7 +57,7 @@ Result<format::Frame> FrameSource::find(format::LsnRange range,
 bool FrameSource::is_overwritten() {
     if (!last_ || is_overwritten_) return is_overwritten_;
     const format::FrameHeader last = *last_;
-    if (pinned_->is_on_disk) probe_.probe_frame(pinned_->life, last.lsn);
+    if (pinned_->is_on_disk) stream_.pages().probe_frame(pinned_->life, last.lsn);
     const std::byte* const stored = pinned_->life.base + pinned_->life.offset_of(last.lsn);
     if (!pinned_->life.readable(stored, format::kLineBytes) ||
         format::read_frame_header(stored) == last || last.lsn < stream_.low_water())

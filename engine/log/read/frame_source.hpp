@@ -7,7 +7,6 @@
 
 #include "base/shared_word.hpp"
 #include "format/frame_cursor.hpp"
-#include "log/read/page_probe.hpp"
 #include "log/read/readable_stream.hpp"
 
 namespace cinnabar::log {
@@ -48,7 +47,6 @@ class FrameSource {
 
     ReadableStream& stream_;
     std::optional<Segment> pinned_;
-    PageProbe probe_;
     std::optional<format::SegmentLife> in_mirror_;  // Set once the pool has lacked a frame of it.
     std::unique_ptr<std::byte[]> copy_;  // As long as a segment. Only frames that are read fill it.
     format::SegmentLife life_of_copy_;

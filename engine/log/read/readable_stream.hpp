@@ -3,6 +3,7 @@
 
 #include <atomic>
 
+#include "log/read/page_probe.hpp"
 #include "log/read/segment_source.hpp"
 #include "log/space/copy_index.hpp"
 
@@ -30,6 +31,7 @@ class ReadableStream {
     uint64_t span() const { return format::frame_space(segment_bytes_); }  // LSNs per segment.
     uint64_t record_bytes_max() const { return format::payload_bytes_max(segment_bytes_); }
     log::CopyIndex& copies() { return copies_; }
+    log::PageProbe& pages() { return pages_; }
     // It is null if the log is read-only. refuse_writing() is the error then.
     log::WritableStream* writer() const { return writer_; }
     // The same, but it is also null while the pool has an owner that has not claimed this log.
@@ -82,6 +84,7 @@ class ReadableStream {
     const Writers writers_;
     const uint64_t segment_bytes_;
     log::CopyIndex copies_;
+    log::PageProbe pages_{[this] { return published(); }};
     std::atomic<log::RecordWaits*> record_waits_ = nullptr;
 };
 
