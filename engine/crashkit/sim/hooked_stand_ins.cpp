@@ -4,6 +4,7 @@
 #include <cstdlib>
 
 #include "log/backup/archive.hpp"
+#include "log/read/page_probe.hpp"
 #include "log/space/grower.hpp"
 #include "medium/file_writes.hpp"
 #include "medium/store_frame.hpp"
@@ -18,7 +19,29 @@ void cinnabar::os::unmap_pages(const std::byte* /*begin*/, uint64_t /*length*/) 
     std::abort();
 }
 
+void cinnabar::os::read_ahead(const std::byte* /*from*/, uint64_t /*length*/) {
+    std::abort();
+}
+
+std::vector<cinnabar::Bytes> cinnabar::os::find_unreadable(const std::byte* /*begin*/,
+                                                           uint64_t /*length*/) {
+    std::abort();
+}
+
+void cinnabar::medium::FileWrites::store_word(uint64_t& /*word*/, uint64_t /*value*/,
+                                              std::chrono::microseconds /*proof_lasts*/) {
+    std::abort();
+}
+
+void cinnabar::medium::FileWrites::raise_word(uint64_t& /*word*/, uint64_t /*value*/) {
+    std::abort();
+}
+
 namespace cinnabar::log {
+
+void PageProbe::probe_frame(format::SegmentLife& /*life*/, uint64_t /*lsn*/) {
+    std::abort();
+}
 
 Result<std::optional<Archive>> Archive::of_pool(const pool::Space&) {
     return std::optional<Archive>();
