@@ -40,6 +40,19 @@ inline uint32_t row_of(ServiceId service) {
     return service.value - 1u;
 }
 
+// Recovery on a disk reads through this space.
+inline void settle_before_reads(pool::Space& space, const EngineOptions& options) {
+    space.read_ahead = [settle = options.settle](const std::byte* from, uint64_t length) {
+        settle(from, length);
+        os::read_ahead(from, length);
+    };
+    space.find_unreadable = [settle = options.settle, probe = options.find_unreadable](
+                                const std::byte* from, uint64_t length) {
+        settle(from, length);
+        return probe(from, length);
+    };
+}
+
 template <World W>
 class Engine final : public WritableEngine, public Grower::Target, private StreamHost {
   public:
@@ -50,12 +63,7 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
     static Result<std::unique_ptr<Engine>> open(const pool::Space& space, M& medium,
                                                 EngineOptions options, OpenReport& report) {
         pool::Space probed = space;
-        if (options.file_writes != nullptr)
-            probed.find_unreadable = [settle = options.settle, probe = options.find_unreadable](
-                                         const std::byte* from, uint64_t length) {
-                settle(from, length);
-                return probe(from, length);
-            };
+        if (options.file_writes != nullptr) settle_before_reads(probed, options);
         const PoolScan scan =
             scan_pool(probed, options.parallel_for, M::mutant(Mutant::torn_run_accepted));
         report_scan(scan, space, report);

@@ -46,7 +46,7 @@ bool dirty_unwritten_blocks(const os::File& file, std::byte* base, uint64_t offs
 }
 
 bool has_own_blocks(const os::File& file) {
-    return !os::file_system_of(file.descriptor()).copies_on_write() &&
+    return !os::file_system_of(file.descriptor()).copies_on_write &&
            std::ranges::none_of(
                os::extents_of(file, {0, file.size()}).value_or(std::vector<os::Extent>()),
                &os::Extent::is_shared);

@@ -23,6 +23,8 @@ struct KnownFileSystem {
     Flock flock = Flock::separate;
 };
 
+constexpr uint64_t kZfsMagic = 0x2FC12FC1, kBcachefsMagic = 0xCA451A4E;
+
 // Numbers that have no name in <linux/magic.h> stand as numbers.
 constexpr KnownFileSystem kFileSystems[] = {
     {EXT4_SUPER_MAGIC, "ext4", false},
@@ -36,8 +38,8 @@ constexpr KnownFileSystem kFileSystems[] = {
     {V9FS_MAGIC, "9p", false, Flock::advisory_range},
     {0x6B414653, "afs", false, Flock::advisory_range},
     {0x65735546, "fuse", false},
-    {0x2FC12FC1, "zfs", false},
-    {0xCA451A4E, "bcachefs", false},
+    {kZfsMagic, "zfs", false},
+    {kBcachefsMagic, "bcachefs", false},
     {MSDOS_SUPER_MAGIC, "vfat", false},
     {HUGETLBFS_MAGIC, "hugetlbfs", false},
     {0xFF534D42, "cifs", false, Flock::mandatory_range},
@@ -83,8 +85,12 @@ FileSystem file_system_of(int descriptor) {
     struct statfs status = {};
     if (::fstatfs(descriptor, &status) != 0) return {};
     const auto magic = static_cast<uint64_t>(static_cast<uint32_t>(status.f_type));
+    // overlayfs reports the numbers of its upper layer, and only btrfs has no number of inodes.
+    const bool copies_on_write = magic == BTRFS_SUPER_MAGIC || magic == kZfsMagic ||
+                                 magic == kBcachefsMagic ||
+                                 (magic == OVERLAYFS_SUPER_MAGIC && status.f_files == 0);
     for (const KnownFileSystem& known : kFileSystems)
-        if (known.magic == magic) return {known.name, known.pseudo, known.flock};
+        if (known.magic == magic) return {known.name, known.pseudo, known.flock, copies_on_write};
     return {};
 }
 

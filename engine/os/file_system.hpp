@@ -19,13 +19,12 @@ struct FileSystem {
     std::string name = "unknown";  // "ext4", "tmpfs", ...
     bool pseudo = false;           // made of the kernel's own data, no place for files
     Flock flock = Flock::separate;
+    bool copies_on_write = false;  // It takes a new block for each overwrite.
 
     // It has no device, so a sync has nothing to write and cannot fail. With
     // CINNABAR_TEST_AS_DISK=1 in the environment this is always false, so that a test runs the code
     // for disks on any file system.
     bool is_in_memory() const;
-    // It takes a new block for each overwrite.
-    bool copies_on_write() const { return name == "btrfs" || name == "zfs" || name == "bcachefs"; }
 };
 FileSystem file_system_of(int descriptor);
 

@@ -6,11 +6,9 @@
 #include <array>
 #include <cstring>
 #include <memory>
-#include <tuple>
 #include <utility>
 
 #include "base/system_page.hpp"
-#include "os/extents.hpp"
 #include "os/file_system.hpp"
 #include "os/sync_owner.hpp"
 
@@ -157,59 +155,82 @@ class Rewriter {
     bool has_written_ = false;
 };
 
-Result<void> settle_reserved_blocks(const File& file) {
+}  // namespace
+
+Reload::Reload(File file)
+    : file_(std::move(file)), is_settled_(rounded_up(file_.size()) / system_page_bytes()) {}
+
+Result<std::unique_ptr<Reload>> Reload::begin(const File& file) {
+    if (file_system_of(file.descriptor()).is_in_memory()) return nullptr;
+    if (auto synced = file.syncs()->sync_past_old_errors(); !synced)
+        return fail(std::move(synced.error()));
+    file.syncs()->drop_cache({});
+    std::unique_ptr<Reload> reload(new Reload(file));
     const auto extents = extents_of(file, {0, file.size()});
-    if (!extents)
-        return lists_no_extents(errno) ? Result<void>() : failed_to("examine", file.path());
-    Rewriter rewriter(file);
-    for (const Extent& extent : *extents) {
+    if (!extents && !lists_no_extents(errno)) return failed_to("examine", file.path());
+    return reload->settle_reserved_blocks(extents.value_or(std::vector<Extent>())).map([&] {
+        return std::move(reload);
+    });
+}
+
+// On btrfs, SEEK_DATA does not show the cached pages of reserved blocks.
+Result<void> Reload::settle_reserved_blocks(const std::vector<Extent>& extents) {
+    const bool finds_all = !file_system_of(file_.descriptor()).copies_on_write;
+    Rewriter rewriter(file_);
+    for (const Extent& extent : extents) {
+        if (!extent.is_delayed && !extent.is_unwritten) continue;
         Result<void> done = extent.is_delayed ? rewriter.zero_lost_blocks(extent) : Result<void>();
-        if (done && (extent.is_delayed || extent.is_unwritten))
-            done = rewriter.rewrite_cached_pages(extent);
+        if (done) done = rewriter.rewrite_cached_pages(extent);
         if (!done) return done;
+        if (finds_all) mark_settled(rounded_up(extent.begin), whole_pages_of(extent.end));
     }
     return rewriter.finish();
 }
 
-// Where the kernel counts no reads from the device, every page seems to be in the cache.
-bool is_cached(const File& file, uint64_t offset) {
+void Reload::mark_settled(uint64_t begin, uint64_t end) {
+    const uint64_t page_bytes = system_page_bytes();
+    for (uint64_t page = begin / page_bytes; page < end / page_bytes; ++page)
+        is_settled_[page] = true;
+}
+
+// The advice reads nothing at all for a page that is in the cache. It does not wait, so the reads
+// of many segments' headers overlap.
+bool Reload::starts_to_read(uint64_t page) const {
     const auto blocks_read = [] {
         rusage usage = {};
         ::getrusage(RUSAGE_THREAD, &usage);
         return usage.ru_inblock;
     };
-    const NoReadAhead only_this_page(file);
-    // The first read of a page may also read the file's extents, so list those before.
-    std::ignore = extents_of(file, {offset, 1});
     const long before = blocks_read();
-    return !file.read_value<std::byte>(offset) || blocks_read() == before;
-}
-
-}  // namespace
-
-Result<std::unique_ptr<Reload>> Reload::begin(const File& file,
-                                              const std::vector<uint64_t>& witnesses) {
-    if (file_system_of(file.descriptor()).is_in_memory()) return nullptr;
-    if (auto synced = file.syncs()->sync_past_old_errors(); !synced)
-        return fail(std::move(synced.error()));
-    file.syncs()->drop_cache({});
-    const bool is_mapped =
-        std::ranges::any_of(witnesses, [&](uint64_t offset) { return is_cached(file, offset); });
-    return settle_reserved_blocks(file).map(
-        [&] { return std::unique_ptr<Reload>(is_mapped ? new Reload(file) : nullptr); });
+    ::posix_fadvise(file_.descriptor(), static_cast<off_t>(page * system_page_bytes()), 1,
+                    POSIX_FADV_WILLNEED);
+    return blocks_read() != before;
 }
 
 Result<void> Reload::settle(ByteRange range) {
     const std::lock_guard lock(mutex_);
-    Rewriter rewriter(file_);
-    return rewriter
-        .rewrite(range.offset_bytes, range.offset_bytes + range.length_bytes,
-                 Rewriter::Which::different)
-        .and_then([&] { return rewriter.finish(); });
+    const uint64_t page_bytes = system_page_bytes();
+    const uint64_t end_of_range = std::min<uint64_t>(
+        rounded_up(range.offset_bytes + range.length_bytes) / page_bytes, is_settled_.size());
+    for (uint64_t first = range.offset_bytes / page_bytes; first < end_of_range; ++first) {
+        uint64_t end = first;
+        while (end < end_of_range && !is_settled_[end]) ++end;
+        if (end == first) continue;
+        if (end > first + 1 || !starts_to_read(first)) {
+            Rewriter rewriter(file_);
+            auto done =
+                rewriter.rewrite(first * page_bytes, end * page_bytes, Rewriter::Which::different);
+            if (done) done = rewriter.finish();
+            if (!done) return done;
+        }
+        mark_settled(first * page_bytes, end * page_bytes);
+        first = end;
+    }
+    return {};
 }
 
 Result<void> reload_from_device(const File& file, const std::vector<ByteRange>& ranges) {
-    const auto reload = Reload::begin(file, {0});
+    const auto reload = Reload::begin(file);
     if (!reload) return fail(reload.error());
     for (const ByteRange& range : ranges)
         if (auto done = *reload ? (*reload)->settle(range) : Result<void>(); !done) return done;

@@ -43,7 +43,7 @@ struct Space {
     // The pool's file, if `base` is a private mapping that the mirror has corrected.
     const std::byte* uncorrected = nullptr;
     // As os::read_ahead. May be null.
-    void (*read_ahead)(const std::byte* from, uint64_t length) = nullptr;
+    std::function<void(const std::byte* from, uint64_t length)> read_ahead = nullptr;
     // A page that has left the memory must be read from a disk, and raises SIGBUS if that fails.
     bool is_on_disk = false;
 

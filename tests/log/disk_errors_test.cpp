@@ -567,6 +567,38 @@ TEST_P(DiskErrors, WhatARestartBesideAReaderHasRecoveredIsOnTheDevice) {
     expect_appends_to_last();
 }
 
+// A reader may have mapped any pages of either file, and no others.
+TEST_P(DiskErrors, ARestartNoticesFailedPagesThatAloneAreMapped) {
+    for (const std::filesystem::path& failing : {pool(), mirror()}) {
+        for (const auto& file : {pool(), mirror()}) std::filesystem::remove(file);
+        create();
+        must(set_mirror(pool(), mirror()));
+        Lsn last;
+        {
+            Log log = must(Log::open(pool()));
+            Stream stream = must(log.stream("s"));
+            const uint64_t tail = offset_in_file(pool(), pattern(9, kRecordBytes));
+            last = append_lazily(stream, 40);
+            write_back(failing == pool() ? mirror() : pool());
+            const os::File file = must(os::File::open(failing));
+            reader_ = must(os::Mapping::map(file, os::Mapping::Access::read_random, file.size()));
+            EXPECT_TRUE(os::find_unreadable(reader_->base() + tail, 64 << 10).empty());
+            reject_writes();
+            write_back(failing);
+            heal();
+            EXPECT_FALSE(stream.force(last));
+        }
+        must(must(Log::open(pool())).close());
+        reader_.reset();
+        remount();
+        std::filesystem::remove(failing == pool() ? mirror() : pool());
+        OpenOptions reading;
+        reading.read_only = true;
+        Log alone = must(Log::open(failing, reading));
+        EXPECT_EQ(read_all(must(alone.stream("s"))).back().lsn, last) << failing;
+    }
+}
+
 TEST_P(DiskErrors, ARestartReadsAndWritesLittleAlsoBesideAReader) {
     const auto counted = [](const char* wanted) {
         std::ifstream counters("/proc/thread-self/io");

@@ -82,7 +82,7 @@ Result<void> allocate_blocks(const os::File& pool, uint64_t file_bytes, Emulate 
     Shortfall missing = listed ? *listed : shortfall_by_count(pool, file_bytes);
     if (!missing.shared.empty() && emulate == Emulate::no &&
         medium::find_domain(pool.descriptor()) == Domain::page &&
-        (os::file_system_of(pool.descriptor()).copies_on_write() ||
+        (os::file_system_of(pool.descriptor()).copies_on_write ||
          !check_free_space(pool, missing.bytes)))
         for (const ByteRange& range : std::exchange(missing.shared, {}))
             missing.bytes -= range.length_bytes;

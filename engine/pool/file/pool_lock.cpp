@@ -161,11 +161,15 @@ Result<os::File> PoolLock::open_for_mapping() {
 Result<void> PoolLock::reload() {
     if (os::dax_device_of(file().status()) || medium::find_domain(file_.get()) != Domain::page)
         return {};
-    // Each reader watches the run id and the superblock.
-    auto begun = os::Reload::begin(file(), {run_id_offset(), stated_catalogue_offset(file())});
+    auto begun = os::Reload::begin(file());
     if (!begun) return fail(std::move(begun.error()));
     reload_ = std::move(*begun);
-    return reload_ ? reload_->settle({0, kCatalogueEndMax}) : Result<void>();
+    if (!reload_) return {};
+    // Without a plausible offset, the catalogue will be searched for.
+    const uint64_t stated = stated_catalogue_offset(file());
+    const bool is_plausible = has_layout_name(file()) && stated != 0 && stated < kCatalogueEndMax;
+    return reload_->settle(
+        {0, is_plausible ? stated + sizeof(format::Catalogue) : kCatalogueEndMax});
 }
 
 void PoolLock::settle(ByteRange range) const {
