@@ -384,6 +384,8 @@ void Regions::require_edits(uint64_t index, uint64_t count) const {
 
 // The trailer need not be durable, because after a crash the log has all that it covered.
 void Regions::announce(size_t index, const Progress& progress) const {
+    files_[index].populate({reinterpret_cast<char*>(&files_[index].trailer()), sizeof(Progress)},
+                           kPopulateForStores);
     for (const auto field : {&Progress::lsn, &Progress::redo_bytes}) {
         const std::atomic_ref stored(files_[index].trailer().*field);
         for (uint64_t old = stored; old < progress.*field;)
@@ -392,16 +394,13 @@ void Regions::announce(size_t index, const Progress& progress) const {
 }
 
 void Regions::announce_in_all(const Progress& progress) const {
-    for (size_t index = 0; index < count(); ++index) {
-        const File& opened = files_[index];
-        opened.populate({reinterpret_cast<char*>(&opened.trailer()), sizeof(Progress)},
-                        kPopulateForStores);
-        announce(index, progress);
-    }
+    for (size_t index = 0; index < count(); ++index) announce(index, progress);
 }
 
 uint64_t Regions::count_edit(size_t index) const {
     const File& opened = files_[index];
+    opened.populate({reinterpret_cast<char*>(&opened.edits()), sizeof(uint64_t)},
+                    kPopulateForStores);
     const uint64_t count = ++std::atomic_ref(opened.edits());
     opened.flush(&opened.edits(), sizeof count);
     return count;
