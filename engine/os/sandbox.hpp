@@ -1,19 +1,22 @@
 // Calls that a filter of system calls may answer by killing the process, as those of systemd do.
 //
 // A process cannot read its filter, and a trial would need a child process, which another filter
-// may forbid. So the library decides by what surrounds the filter. systemd sets no_new_privs for a
-// service without privilege. The filters of container runtimes allow these calls, or return errors.
+// may forbid. But whoever installs a filter without no_new_privs needs CAP_SYS_ADMIN. So a process
+// with neither has got its filter from a container runtime, and those return errors.
 #pragma once
 
 #include <sys/types.h>
 
 namespace cinnabar::os {
 
-// Whether the process has a filter and no_new_privs.
+// Whether calls that need privileges or change resources, such as fchown, setpriority and mlock,
+// are to be left out. CINNABAR_PRIVILEGED_CALLS=1 in the environment says that they are allowed.
 bool is_hardened();
 
-// As fchown. In a hardened process it gives EPERM instead, unless the capabilities have been
-// reduced and CAP_CHOWN was left among them.
+// As fchown. In a hardened process it gives EPERM instead.
 int change_owner(int descriptor, uid_t user, gid_t group);
+
+// Gives a user the owner's rights to a private file or directory, by an access control list.
+void share_with_user(int descriptor, uid_t user);
 
 }  // namespace cinnabar::os

@@ -23,7 +23,7 @@ Result<Log> open_or_create(const std::filesystem::path& path, const RaftOptions&
                     quoted(path) +
                         " does not exist, and the search for a mirror with the member's "
                         "votes has failed: " +
-                        mirror.error().message);
+                        mirror.error().message + "; remove the cause, or create the pool first");
     if (*mirror)
         return fail(Errc::not_found, quoted(path) + " does not exist, but its mirror " +
                                          quoted(**mirror) +

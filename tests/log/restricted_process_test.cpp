@@ -6,6 +6,7 @@
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
+#include <sys/xattr.h>
 
 #include "cinnabar/mirror.hpp"
 #include "fixture.hpp"
@@ -74,6 +75,10 @@ TEST_P(RestrictedProcess, CreatesMirrorsAndRecoversWithoutAnotherProcess) {
         log = open_at(killed);
         EXPECT_EQ(read_all(must(log.stream("s"))).size(), 10U);
         must(set_mirror(path_, folder_ / "mirror"));
+        // The owner's access does not depend on a call that the filter forbids.
+        const auto list_bytes =
+            ::getxattr((folder_ / "mirror").c_str(), "system.posix_acl_access", nullptr, 0);
+        EXPECT_TRUE(::geteuid() != 0 || list_bytes > 0 || errno == EOPNOTSUPP);
         must(Log::create(folder_ / "other", {.pool_bytes = 2 * kPoolBytes}));
     });
 }

@@ -2,7 +2,7 @@
 
 A worker may wait for a handler's turn while the holder of that turn waits for a job in the worker's
 queue. The engine cannot see that queue, so this module looks for it among the objects that the
-thread was started with. It reports only what it can see, and runs none of the program's code.
+thread was started with. It reports only what it can see.
 engine/locks/blocked_workers.hpp is the other half.
 """
 from __future__ import annotations

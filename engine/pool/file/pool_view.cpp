@@ -7,6 +7,7 @@
 #include "format/codec.hpp"
 #include "os/dax.hpp"
 #include "os/file_system.hpp"
+#include "os/sandbox.hpp"
 #include "pool/catalogue/superblock.hpp"
 #include "pool/catalogue/tables.hpp"
 #include "pool/file/blocks.hpp"
@@ -84,7 +85,7 @@ Result<std::shared_ptr<PoolView>> PoolView::open(const std::filesystem::path& pa
 
 // A reader looks at these all the time, and cannot afford to probe them.
 void PoolView::lock_watched_pages() {
-    if (!space_->is_on_disk) return;
+    if (!space_->is_on_disk || os::is_hardened()) return;
     locked_run_id_.emplace(file_, ByteRange{run_id_offset(), sizeof(uint64_t)});
     locked_catalogue_.emplace(file_, ByteRange{catalogue_offset_, sizeof(format::Catalogue)});
 }

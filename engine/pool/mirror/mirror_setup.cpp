@@ -61,10 +61,12 @@ std::filesystem::path follow_links(std::filesystem::path path) {
 // file stays private unless it can join the group.
 void copy_access(int from, int to) {
     struct stat status = {};
-    if (::fstat(from, &status) == 0 &&
-        (os::change_owner(to, status.st_uid, status.st_gid) == 0 ||
-         os::change_owner(to, static_cast<uid_t>(-1), status.st_gid) == 0))
+    if (::fstat(from, &status) != 0) return;
+    if (os::change_owner(to, status.st_uid, status.st_gid) == 0 ||
+        os::change_owner(to, static_cast<uid_t>(-1), status.st_gid) == 0)
         ::fchmod(to, status.st_mode & DEFFILEMODE);
+    else if (os::is_hardened() && status.st_uid != ::geteuid())
+        os::share_with_user(to, status.st_uid);
 }
 
 Result<void> check_adoptable(const Member& own, const Member& other) {
