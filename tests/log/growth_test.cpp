@@ -35,7 +35,7 @@ INSTANTIATE_TEST_SUITE_P(Log, Growing, kBoth, medium_name);
 // Release 0.5.0 could take the later steps of a growth although an earlier write had failed.
 TEST_P(Growing, APoolOpensWhicheverWritesOfAGrowthWereLost) {
     const auto head_of = [](const std::filesystem::path& path) {
-        std::vector<std::byte> head(4 * kMegabyte);
+        std::vector<std::byte> head(kPoolBytes);
         must(must(os::File::open(path)).read(0, head));
         return head;
     };

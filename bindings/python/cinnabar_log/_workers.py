@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 
 # The limits of a search: the objects that it visits, the parts of one, and the jobs of a queue.
 _OBJECTS_MAX, _PARTS_MAX, _JOBS_MAX = 200, 32, 1000
-_CONTAINERS = tuple, list, dict, set, frozenset, collections.deque
+_CONTAINERS: tuple[Any, ...] = (tuple, list, dict, set, frozenset, collections.deque)
 _QUEUES = queue.Queue, queue.SimpleQueue, asyncio.BaseEventLoop
 _REPLIES = concurrent.futures.Future, asyncio.Future, threading.Event, queue.Queue
 _OPAQUE = type, ModuleType, FrameType, threading.Thread, *_QUEUES, *_REPLIES
