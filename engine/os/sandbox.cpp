@@ -18,11 +18,12 @@ namespace cinnabar::os {
 
 namespace {
 
-bool is_administrator() {
+// It is true if the capabilities are unknown.
+bool has_capability(uint32_t capability) {
     __user_cap_header_struct header{_LINUX_CAPABILITY_VERSION_3, 0};
     std::array<__user_cap_data_struct, _LINUX_CAPABILITY_U32S_3> sets = {};
     return ::syscall(SYS_capget, &header, sets.data()) != 0 ||
-           (sets[0].permitted & 1U << CAP_SYS_ADMIN) != 0;
+           (sets[0].permitted & 1U << capability) != 0;
 }
 
 }  // namespace
@@ -31,7 +32,7 @@ bool is_hardened() {
     const char* const allowed = ::secure_getenv("CINNABAR_PRIVILEGED_CALLS");
     if (::prctl(PR_GET_SECCOMP) <= 0 || (allowed != nullptr && std::string_view(allowed) == "1"))
         return false;
-    return ::prctl(PR_GET_NO_NEW_PRIVS, 0L, 0L, 0L, 0L) > 0 || is_administrator();
+    return ::prctl(PR_GET_NO_NEW_PRIVS, 0L, 0L, 0L, 0L) > 0 || has_capability(CAP_SYS_ADMIN);
 }
 
 int change_owner(int descriptor, uid_t user, gid_t group) {
@@ -42,6 +43,15 @@ int change_owner(int descriptor, uid_t user, gid_t group) {
     if (!is_hardened()) return ::fchown(descriptor, user, group);
     errno = EPERM;
     return -1;
+}
+
+int change_owner_at_risk(int descriptor, uid_t user, gid_t group) {
+    if (!is_hardened() || ::secure_getenv("INVOCATION_ID") != nullptr)
+        return change_owner(descriptor, user, group);
+    const bool changes_own_group =
+        user == static_cast<uid_t>(-1) && (group == ::getegid() || ::group_member(group) != 0);
+    return changes_own_group || has_capability(CAP_CHOWN) ? ::fchown(descriptor, user, group)
+                                                          : change_owner(descriptor, user, group);
 }
 
 // The format is little-endian, as all supported processors are.
