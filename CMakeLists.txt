@@ -70,6 +70,9 @@ if(CINNABAR_SANITIZE)
                         -fno-sanitize-recover=all)
     add_link_options(-fsanitize=${CINNABAR_SANITIZE})
 endif()
+if(CINNABAR_SANITIZE MATCHES address)   # With it, g++ takes the move of an empty list for a fault.
+    add_compile_options($<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
+endif()
 if(CINNABAR_SANITIZE MATCHES thread)    # It does not support the fences around Asio's handlers.
     add_compile_definitions(ASIO_DISABLE_FENCED_BLOCK)
 endif()

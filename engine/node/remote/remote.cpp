@@ -72,10 +72,9 @@ Result<Call> Remote::hold(const Tid& tid) {
     if (refusal) return fail(error_of(tid, *refusal, to_.table));
     Branch& branch = to_.table.branch(tid);
     ++branch.unsent_calls;
-    Result<Call> call;  // With sanitizers, g++ 12 warns of moving an empty SmallVector.
-    call->time_left = to_.timers.time_left(branch.timers);
-    call->is_owned_here = branch.has_owner;
-    return call;
+    return Call{.tag = {},
+                .time_left = to_.timers.time_left(branch.timers),
+                .is_owned_here = branch.has_owner};
 }
 
 void Remote::release(const Tid& tid) {
