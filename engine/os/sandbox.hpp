@@ -16,7 +16,7 @@ bool is_hardened();
 // As fchown. In a hardened process it gives EPERM instead.
 int change_owner(int descriptor, uid_t user, gid_t group);
 
-// The same for a caller that fails without the change. A hardened process then takes the risk,
+// The same for a caller that cannot do without the change. A hardened process then takes the risk,
 // unless systemd has started it, or the kernel would refuse the change in any case.
 int change_owner_at_risk(int descriptor, uid_t user, gid_t group);
 
