@@ -1,8 +1,8 @@
 // Calls that a filter of system calls may answer by killing the process, as those of systemd do.
 //
 // A process cannot read its filter, and a trial would need a child process, which another filter
-// may forbid. But whoever installs a filter without no_new_privs needs CAP_SYS_ADMIN. So a process
-// with neither has got its filter from a container runtime, and those return errors.
+// may forbid. Installing a filter needs no_new_privs or CAP_SYS_ADMIN. So a process with neither
+// has got its filter from a container runtime, whose filters return errors.
 #pragma once
 
 #include <sys/types.h>
