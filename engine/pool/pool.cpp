@@ -293,7 +293,8 @@ Result<Probed> Pool::Impl::lock_and_map(const std::filesystem::path& named,
     // Without the clean mark, a write-back may have failed. A foreign file is left alone.
     const os::File file = (*acquired)->file();
     const bool is_unclean = !read_only && options.emulate == Emulate::no && !has_clean_mark(file);
-    const bool reloads = is_unclean && (has_layout_name(file) || Pairing::find(named));
+    const bool reloads =
+        is_unclean && (has_layout_name(file).value_or(false) || Pairing::find(named));
     if (reloads)
         if (auto done = (*acquired)->reload(); !done) return fail(std::move(done.error()));
     std::unique_ptr<Mirror> locked;

@@ -28,7 +28,7 @@ Result<void> Device::check_empty() const {
     if (next_data(0).empty()) return {};
     return fail(Errc::already_exists,
                 "the DAX device " + quoted(lock_->file().path()) + " holds " +
-                    (has_layout_name(lock_->file()) ? "a cinnabar pool" : "data") +
+                    (has_layout_name(lock_->file()).value_or(false) ? "a cinnabar pool" : "data") +
                     "; to destroy that, add --overwrite (overwrite_device in a program)");
 }
 

@@ -167,7 +167,8 @@ Result<void> PoolLock::reload() {
     if (!reload_) return {};
     // Without a plausible offset, the catalogue will be searched for.
     const uint64_t stated = stated_catalogue_offset(file());
-    const bool is_plausible = has_layout_name(file()) && stated != 0 && stated < kCatalogueEndMax;
+    const bool is_plausible =
+        has_layout_name(file()).value_or(false) && stated != 0 && stated < kCatalogueEndMax;
     return reload_->settle(
         {0, is_plausible ? stated + sizeof(format::Catalogue) : kCatalogueEndMax});
 }

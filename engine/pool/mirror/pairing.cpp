@@ -58,6 +58,13 @@ bool is_located(const Member& member) {
     return member.catalogue && (!member.catalogue->one_copy || member.epoch);
 }
 
+// The epoch shares its page with a copy of the superblock. If both are lost, the page is bad, and
+// the other file repairs it. Otherwise a read has failed, and the file may be stale.
+bool missed_epoch(const Member& member) {
+    return member.has_read_error && !member.epoch && member.catalogue &&
+           !member.catalogue->one_copy;
+}
+
 // Segment headers are checksummed with the pool id, so they identify a file without a catalogue.
 bool has_segment_of(const std::filesystem::path& path, const format::Superblock& superblock) {
     const os::File file = os::File::open_quietly(path);
@@ -107,10 +114,7 @@ Result<bool> is_pool(const std::filesystem::path& path) {
     const auto status = os::status_of(path);
     if (!status) return os::failed_to("examine", path);
     if (!S_ISREG(status->st_mode) || status->st_size < kPoolBytesMin) return false;
-    return os::inspect_foreign_file(path, [](const os::File& file) {
-        std::array<std::byte, 2 * kPageBytes> head = {};
-        return file.read(0, head).map([&](size_t) { return has_layout_name(file); });
-    });
+    return os::inspect_foreign_file(path, has_layout_name);
 }
 
 // A file that is gone, or that this user may not read, cannot have been the mirror.
@@ -162,6 +166,9 @@ class Judge {
         else if (!names_own())
             mismatch(subject_ + " is not paired with it, so one of the two was moved or copied; " +
                      pair_anew());
+        else if (missed_epoch(own_) || missed_epoch(other_))
+            pairing_.error =
+                os::system_error(EIO, "read " + quoted((missed_epoch(own_) ? own_ : other_).path));
         else
             compare_ages();
     }

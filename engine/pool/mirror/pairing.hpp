@@ -47,7 +47,7 @@ Result<std::optional<std::filesystem::path>> survivor_beside(const std::filesyst
 struct Pairing {
     Member pool;
     Member mirror;
-    // Why only the named file can be used: mirror_lost, mirror_mismatch, corrupt or no_resource.
+    // Why only the named file can be used: mirror_lost, mirror_mismatch, corrupt, io, no_resource.
     std::optional<Error> error;
     std::optional<Side> replaceable;  // This file may be made anew from the other.
     FoundCatalogue catalogue;         // The better of the two. It is set if there is no error.

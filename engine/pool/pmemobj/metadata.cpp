@@ -124,14 +124,17 @@ std::optional<ByteRange> first_difference(const os::File& sound, const os::File&
     return differs(heap_size_range()) ? std::optional(heap_size_range()) : std::nullopt;
 }
 
-bool has_layout_name(const os::File& file) {
-    using Name = std::array<char, sizeof kLayoutName>;
-    return file.read_value<Name>(kDescriptorOffset) == std::to_array(kLayoutName);
+Result<bool> has_layout_name(const os::File& file) {
+    std::array<char, sizeof kLayoutName> name = {};
+    return file.read(kDescriptorOffset, std::as_writable_bytes(std::span(name))).map([&](size_t) {
+        return name == std::to_array(kLayoutName);
+    });
 }
 
 bool has_clean_mark(const os::File& file) {
     const uint64_t mark = file.read_value<uint64_t>(kCleanMarkOffset).value_or(0);
-    return mark != 0 && file.read_value<uint64_t>(kRunIdOffset) == mark && has_layout_name(file);
+    return mark != 0 && file.read_value<uint64_t>(kRunIdOffset) == mark &&
+           has_layout_name(file).value_or(false);
 }
 
 Result<void> set_clean_mark(const os::File& file) {

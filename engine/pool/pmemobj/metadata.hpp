@@ -30,8 +30,9 @@ std::optional<RunIdentity> run_identity_of(const os::File& file);
 std::optional<ByteRange> first_difference(const os::File& sound, const os::File& other);
 ByteRange heap_size_range();
 
-// Whether the file has the layout name of a cinnabar pool, whatever its other bytes are.
-bool has_layout_name(const os::File& file);
+// Whether the file has the layout name of a cinnabar pool, whatever its other bytes are. Errors:
+// io.
+Result<bool> has_layout_name(const os::File& file);
 
 // The clean mark says that the page cache of the pool and of its mirror agrees with their devices.
 // It is a copy of the run id, so an open for writing by any release makes it invalid. Whatever else
