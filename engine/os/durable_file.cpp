@@ -116,8 +116,7 @@ std::optional<Owner> other_owner_of(const std::optional<struct stat>& file) {
 }
 
 void give_to(const std::optional<Owner>& owner, const File& file) {
-    if (owner && change_owner_at_risk(file.descriptor(), owner->user, owner->group) != 0 &&
-        is_hardened())
+    if (owner && change_owner(file.descriptor(), owner->user, owner->group) != 0 && is_hardened())
         share_with_user(file.descriptor(), owner->user);
 }
 

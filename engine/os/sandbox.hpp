@@ -1,24 +1,28 @@
 // Calls that a filter of system calls may answer by killing the process, as those of systemd do.
 //
-// A process cannot read its filter, and a trial would need a child process, which another filter
-// may forbid. Installing a filter needs no_new_privs or CAP_SYS_ADMIN. So a process with neither
-// has got its filter from a container runtime, whose filters return errors.
+// A process cannot read its filter. Installing one needs no_new_privs or CAP_SYS_ADMIN, so a
+// process with neither has got its filter from a container runtime, whose filters return errors.
 #pragma once
 
 #include <sys/types.h>
 
+#include <functional>
+
 namespace cinnabar::os {
 
-// Whether calls that need privileges or change resources, such as fchown, setpriority and mlock,
-// are to be left out. CINNABAR_PRIVILEGED_CALLS=1 in the environment says that they are allowed.
+// Whether the process has a filter that may kill it. It then leaves out the calls that it can do
+// without, such as setpriority and mlock. CINNABAR_PRIVILEGED_CALLS=1 in the environment says that
+// the filter kills for none of our calls.
 bool is_hardened();
 
-// As fchown. In a hardened process it gives EPERM instead.
-int change_owner(int descriptor, uid_t user, gid_t group);
+// Whether a call that a job cannot do without is known to be harmless. A hardened process tries it
+// in a child, but only by means that a filter against child processes does not punish. The call
+// must be async-signal-safe. The program gets no SIGCHLD, and its fork handlers do not run.
+bool survives_filter(const std::function<void()>& call);
 
-// The same for a caller that cannot do without the change. A hardened process then takes the risk,
-// unless systemd has started it, or the kernel would refuse the change in any case.
-int change_owner_at_risk(int descriptor, uid_t user, gid_t group);
+// As fchown. It gives EPERM if the filter may kill for that. It starts no child if nothing would
+// change, or if the kernel would refuse the change.
+int change_owner(int descriptor, uid_t user, gid_t group);
 
 // Gives a user the owner's rights to a private file or directory, by an access control list.
 void share_with_user(int descriptor, uid_t user);

@@ -1,1 +1,1 @@
-cinnabar_test(os SOURCES os_test.cpp LIBRARIES os UNOPTIMISED)
+cinnabar_test(os SOURCES os_test.cpp sandbox_test.cpp LIBRARIES os UNOPTIMISED)

@@ -1,11 +1,14 @@
 #include "ipc/link/ucx_library.hpp"
 
 #include <dlfcn.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <string>
 #include <utility>
 #include <vector>
+
+#include "os/sandbox.hpp"
 
 namespace cinnabar::ipc {
 
@@ -61,11 +64,20 @@ Result<UcxLibrary> find_functions(void* handle) {
                                             "): install libucx0, or use tcp:// or ipc://");
 }
 
+// UCX 1.13 links libnuma, which makes this call while it is being loaded.
+Result<UcxLibrary> load_once(bool with_network_drivers) {
+    if (UCP_API_MINOR < 15 && !os::survives_filter([] { ::syscall(SYS_set_mempolicy, 0, 0L, 0L); }))
+        return fail(Errc::invalid_argument,
+                    "loading UCX needs the system call set_mempolicy: add it to the service's "
+                    "SystemCallFilter, or use tcp:// or ipc://; if the filter allows it, set "
+                    "CINNABAR_PRIVILEGED_CALLS=1");
+    return find_functions(open_with_settings(with_network_drivers));
+}
+
 }  // namespace
 
 Result<const UcxLibrary*> UcxLibrary::load(bool with_network_drivers) {
-    static const auto& loaded =
-        *new Result<UcxLibrary>(find_functions(open_with_settings(with_network_drivers)));
+    static const auto& loaded = *new Result<UcxLibrary>(load_once(with_network_drivers));
     if (!loaded) return fail(loaded.error());
     return &*loaded;
 }

@@ -1,0 +1,125 @@
+// A change of owner under the kinds of filter that services and sandboxes have.
+#include "os/sandbox.hpp"
+
+#include <gtest/gtest.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
+#include <sched.h>
+#include <sys/mman.h>
+#include <sys/mount.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cstddef>
+#include <cstdlib>
+#include <vector>
+
+namespace cinnabar::os {
+namespace {
+
+struct Rule {
+    uint32_t call;
+    uint32_t answer;
+};
+constexpr Rule kKillsForOwner = {SYS_fchown, SECCOMP_RET_KILL_PROCESS};
+constexpr Rule kKillsForChild = {SYS_clone, SECCOMP_RET_KILL_PROCESS};
+constexpr Rule kLacksClone3 = {SYS_clone3, SECCOMP_RET_ERRNO | ENOSYS};
+constexpr int kChanged = 10, kRefused = 11, kBroken = 12;
+
+void install_filter(const std::vector<Rule>& rules) {
+    std::vector<sock_filter> program = {
+        {BPF_LD | BPF_W | BPF_ABS, 0, 0, offsetof(seccomp_data, nr)}};
+    for (const Rule& rule : rules) {
+        program.push_back({BPF_JMP | BPF_JEQ | BPF_K, 0, 1, rule.call});
+        program.push_back({BPF_RET | BPF_K, 0, 0, rule.answer});
+    }
+    program.push_back({BPF_RET | BPF_K, 0, 0, SECCOMP_RET_ALLOW});
+    const sock_fprog filter = {static_cast<uint16_t>(program.size()), program.data()};
+    if (::prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 ||
+        ::prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter) != 0)
+        ::_exit(kBroken);
+}
+
+// Only the child returns, and this process ends with its code.
+void go_on_in_child() {
+    int status = 0;
+    if (const pid_t child = ::fork(); child != 0)
+        ::_exit(::waitpid(child, &status, 0) > 0 && WIFEXITED(status) ? WEXITSTATUS(status)
+                                                                      : kBroken);
+}
+
+bool enter_container() {
+    if (::unshare(CLONE_NEWPID | CLONE_NEWNS) != 0) return false;
+    go_on_in_child();
+    return ::mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) == 0 &&
+           ::mount("proc", "/proc", "proc", 0, nullptr) == 0;
+}
+
+[[noreturn]] void give_file_to(uid_t user) {
+    const int file = ::memfd_create("owned", 0);
+    const int result = change_owner(file, user, static_cast<gid_t>(-1));
+    if (result != 0) ::_exit(errno == EPERM ? kRefused : kBroken);
+    struct stat status = {};
+    ::_exit(::fstat(file, &status) == 0 && status.st_uid == user ? kChanged : kBroken);
+}
+
+class Sandbox : public testing::Test {
+  protected:
+    void SetUp() override {
+#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__) || !defined(__x86_64__)
+        GTEST_SKIP() << "sanitizers and emulators do not support filters";
+#endif
+        if (::geteuid() != 0 || ::prctl(PR_GET_SECCOMP) != 0)
+            GTEST_SKIP() << "it needs root, and no filter of the caller's";
+        ::unsetenv("INVOCATION_ID");
+        ::unsetenv("CINNABAR_PRIVILEGED_CALLS");
+    }
+
+    static void expect(int outcome, const std::vector<Rule>& rules, uid_t user = 4711) {
+        EXPECT_EXIT((install_filter(rules), give_file_to(user)), testing::ExitedWithCode(outcome),
+                    "");
+    }
+};
+
+TEST_F(Sandbox, AFileGetsItsOwnerWhereTheFilterAllowsThat) {
+    expect(kChanged, {});
+    expect(kRefused, {kKillsForOwner});
+}
+
+TEST_F(Sandbox, AServiceOfSystemdNeedsNoClone3) {
+    ::setenv("INVOCATION_ID", "1", 1);
+    expect(kChanged, {kLacksClone3});
+    expect(kRefused, {kLacksClone3, kKillsForOwner});
+}
+
+TEST_F(Sandbox, AFilterAgainstChildrenKillsNoProcess) {
+    expect(kRefused, {kLacksClone3, kKillsForChild, kKillsForOwner});
+    ::setenv("CINNABAR_PRIVILEGED_CALLS", "1", 1);
+    expect(kChanged, {kLacksClone3, kKillsForChild});
+}
+
+TEST_F(Sandbox, NoChildIsStartedForAnOwnerThatStays) {
+    expect(kChanged, {{SYS_clone3, SECCOMP_RET_KILL_PROCESS}, kKillsForChild, kKillsForOwner}, 0);
+}
+
+TEST_F(Sandbox, AContainerChangesTheOwnerUnlessItHasAFurtherFilter) {
+    if (std::system("unshare --pid --fork --mount-proc true") != 0)
+        GTEST_SKIP() << "it needs namespaces";
+    for (const bool is_first_process : {true, false})
+        for (const bool has_further_filter : {false, true})
+            EXPECT_EXIT(
+                {
+                    if (!enter_container()) ::_exit(kBroken);
+                    install_filter({kLacksClone3});
+                    if (!is_first_process) go_on_in_child();
+                    if (has_further_filter) install_filter({kKillsForChild, kKillsForOwner});
+                    give_file_to(4711);
+                },
+                testing::ExitedWithCode(has_further_filter ? kRefused : kChanged), "");
+}
+
+}  // namespace
+}  // namespace cinnabar::os
