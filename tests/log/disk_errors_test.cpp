@@ -599,6 +599,28 @@ TEST_P(DiskErrors, ARestartNoticesFailedPagesThatAloneAreMapped) {
     }
 }
 
+// The durable LSNs of an emulated run say nothing about the device.
+TEST_P(DiskErrors, ARestartAfterAnEmulatedRunRewritesOldSegmentsToo) {
+    create();
+    Lsn last;
+    {
+        OpenOptions emulated;
+        emulated.emulate = Emulate::cache_line;
+        Log log = must(Log::open(pool(), emulated));
+        Stream stream = must(log.stream("s"));
+        last = append_patterns(stream, 100, 300, 8000).back();
+    }
+    map_as_a_reader(pool());
+    reject_writes();
+    write_back(pool());
+    heal();
+    must(must(Log::open(pool())).close());
+    reader_.reset();
+    remount();
+    Log log = must(Log::open(pool()));
+    EXPECT_EQ(read_all(must(log.stream("s"))).back().lsn, last);
+}
+
 TEST_P(DiskErrors, ARestartReadsAndWritesLittleAlsoBesideAReader) {
     const auto counted = [](const char* wanted) {
         std::ifstream counters("/proc/thread-self/io");

@@ -118,7 +118,11 @@ class Recovery {
         return truncation.finish();
     }
 
+    // On a disk, reading a range also rewrites the pages whose write-back has failed. A sync would
+    // skip those, and the scan has not read what lies below the recorded durable LSN.
     Result<void> accept(void* at, size_t length) {
+        if (!medium_.testimony_counts() && probed_.read_ahead)
+            probed_.read_ahead(static_cast<const std::byte*>(at), length);
         return medium_.accept(at, length, maintenance_);
     }
 
