@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include <array>
+#include <atomic>
 #include <cerrno>
 #include <cstdlib>
 #include <string>
@@ -41,23 +42,38 @@ std::string filters_in(const char* status_file) {
     return text.substr(first, text.find('\n', text.rfind("\nSeccomp") + 1) - first);
 }
 
-// A container's first process has the runtime's filter and no other, and a machine's has none.
-bool has_only_filter_of_container() {
+// A container's first process has the runtime's filters, and a machine's has none.
+bool has_filters_of_first_process() {
     const std::string own = filters_in("/proc/self/status");
-    if (::getpid() == 1) return own.ends_with("filters:\t1");
     return !own.empty() && own == filters_in("/proc/1/status");
 }
 
-// A filter cannot see the flags of clone3. So one that allows only threads answers it with ENOSYS,
-// which makes glibc fall back to clone, and may kill for a clone that starts a process. The filters
-// of systemd can give ENOSYS too, but treat threads and processes alike.
+bool is_service_of_systemd() {
+    return ::secure_getenv("INVOCATION_ID") != nullptr;
+}
+
+bool can_install_filter() {
+    return ::prctl(PR_GET_NO_NEW_PRIVS, 0L, 0L, 0L, 0L) > 0 || has_capability(CAP_SYS_ADMIN);
+}
+
+// A filter cannot see the flags of clone3. So a program that allows itself only threads answers it
+// with ENOSYS, which makes glibc fall back to clone, and may be killed for a clone that starts a
+// process. systemd and container runtimes give ENOSYS too, but allow that clone.
 pid_t start_child() {
     std::array<uint64_t, 8> as_fork_without_signal = {};
     const long child =
         ::syscall(SYS_clone3, as_fork_without_signal.data(), sizeof as_fork_without_signal);
-    if (child >= 0 || errno != ENOSYS || ::secure_getenv("INVOCATION_ID") == nullptr)
-        return static_cast<pid_t>(child);
+    if (child >= 0) return static_cast<pid_t>(child);
+    if (can_install_filter() && !is_service_of_systemd() && !has_filters_of_first_process())
+        return -1;
     return static_cast<pid_t>(::syscall(SYS_clone, 0L, 0L, 0L, 0L, 0L));
+}
+
+// A fork takes long in a large process, so a success is remembered.
+bool survives_fchown() {
+    static std::atomic<bool> has_survived = false;
+    if (!has_survived) has_survived = survives_filter([] { ::syscall(SYS_fchown, -1, -1, -1); });
+    return has_survived;
 }
 
 }  // namespace
@@ -66,7 +82,7 @@ bool is_hardened() {
     const char* const allowed = ::secure_getenv("CINNABAR_PRIVILEGED_CALLS");
     if (::prctl(PR_GET_SECCOMP) <= 0 || (allowed != nullptr && std::string_view(allowed) == "1"))
         return false;
-    return ::prctl(PR_GET_NO_NEW_PRIVS, 0L, 0L, 0L, 0L) > 0 || has_capability(CAP_SYS_ADMIN);
+    return can_install_filter() || is_service_of_systemd() || !has_filters_of_first_process();
 }
 
 bool survives_filter(const std::function<void()>& call) {
@@ -74,7 +90,7 @@ bool survives_filter(const std::function<void()>& call) {
     const NoSignals no_handler_runs_in_the_child;
     const NoCancellation until_the_child_has_ended;
     const pid_t child = start_child();
-    if (child < 0) return has_only_filter_of_container();
+    if (child < 0) return false;
     if (child == 0) {
         ::prctl(PR_SET_DUMPABLE, 0L);  // It leaves no core file.
         call();
@@ -93,8 +109,7 @@ int change_owner(int descriptor, uid_t user, gid_t group) {
     const bool keeps_user = user == now.st_uid || user == kSameUser;
     if (keeps_user && (group == now.st_gid || group == kSameGroup)) return 0;
     const bool joins_own_group = keeps_user && (group == ::getegid() || ::group_member(group) != 0);
-    if (!is_hardened() || ((joins_own_group || has_capability(CAP_CHOWN)) &&
-                           survives_filter([] { ::syscall(SYS_fchown, -1, -1, -1); })))
+    if (!is_hardened() || ((joins_own_group || has_capability(CAP_CHOWN)) && survives_fchown()))
         return ::fchown(descriptor, user, group);
     errno = EPERM;
     return -1;

@@ -1,7 +1,7 @@
 // Calls that a filter of system calls may answer by killing the process, as those of systemd do.
 //
-// A process cannot read its filter. Installing one needs no_new_privs or CAP_SYS_ADMIN, so a
-// process with neither has got its filter from a container runtime, whose filters return errors.
+// A process cannot read its filter. Only a container runtime's is known to return errors. A process
+// has no other if it could not install one, and has the same filters as the first process.
 #pragma once
 
 #include <sys/types.h>
@@ -16,8 +16,8 @@ namespace cinnabar::os {
 bool is_hardened();
 
 // Whether a call that a job cannot do without is known to be harmless. A hardened process tries it
-// in a child, but only by means that a filter against child processes does not punish. The call
-// must be async-signal-safe. The program gets no SIGCHLD, and its fork handlers do not run.
+// in a child, unless it may have forbidden itself children. The call must be async-signal-safe. The
+// program gets no SIGCHLD, and its fork handlers do not run.
 bool survives_filter(const std::function<void()>& call);
 
 // As fchown. It gives EPERM if the filter may kill for that. It starts no child if nothing would

@@ -2,6 +2,7 @@
 #include "os/sandbox.hpp"
 
 #include <gtest/gtest.h>
+#include <linux/capability.h>
 #include <linux/filter.h>
 #include <linux/seccomp.h>
 #include <sched.h>
@@ -29,7 +30,7 @@ constexpr Rule kKillsForChild = {SYS_clone, SECCOMP_RET_KILL_PROCESS};
 constexpr Rule kLacksClone3 = {SYS_clone3, SECCOMP_RET_ERRNO | ENOSYS};
 constexpr int kChanged = 10, kRefused = 11, kBroken = 12;
 
-void install_filter(const std::vector<Rule>& rules) {
+void install_filter(const std::vector<Rule>& rules, bool no_new_privileges = true) {
     std::vector<sock_filter> program = {
         {BPF_LD | BPF_W | BPF_ABS, 0, 0, offsetof(seccomp_data, nr)}};
     for (const Rule& rule : rules) {
@@ -38,9 +39,15 @@ void install_filter(const std::vector<Rule>& rules) {
     }
     program.push_back({BPF_RET | BPF_K, 0, 0, SECCOMP_RET_ALLOW});
     const sock_fprog filter = {static_cast<uint16_t>(program.size()), program.data()};
-    if (::prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 ||
+    if ((no_new_privileges && ::prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0) ||
         ::prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter) != 0)
         ::_exit(kBroken);
+}
+
+void keep_only_the_capability_to_change_owners() {
+    __user_cap_header_struct header{_LINUX_CAPABILITY_VERSION_3, 0};
+    const __user_cap_data_struct sets[2] = {{1U << CAP_CHOWN, 1U << CAP_CHOWN, 0}, {}};
+    if (::syscall(SYS_capset, &header, sets) != 0) ::_exit(kBroken);
 }
 
 // Only the child returns, and this process ends with its code.
@@ -105,20 +112,51 @@ TEST_F(Sandbox, NoChildIsStartedForAnOwnerThatStays) {
     expect(kChanged, {{SYS_clone3, SECCOMP_RET_KILL_PROCESS}, kKillsForChild, kKillsForOwner}, 0);
 }
 
-TEST_F(Sandbox, AContainerChangesTheOwnerUnlessItHasAFurtherFilter) {
+// systemd installs a filter, and then drops the capability that this needs.
+TEST_F(Sandbox, AFilterThatTheProcessCouldNotHaveInstalledMayKillToo) {
+    if (std::system("unshare --mount true") != 0) GTEST_SKIP() << "it needs CAP_SYS_ADMIN";
+    for (const bool kills : {false, true})
+        EXPECT_EXIT(
+            {
+                install_filter({kLacksClone3}, false);
+                if (kills) install_filter({kKillsForOwner}, false);
+                keep_only_the_capability_to_change_owners();
+                give_file_to(4711);
+            },
+            testing::ExitedWithCode(kills ? kRefused : kChanged), "");
+}
+
+TEST_F(Sandbox, OneTrialServesAllFiles) {
+    EXPECT_EXIT(
+        {
+            install_filter({});
+            if (change_owner(::memfd_create("first", 0), 4711, 4711) != 0) ::_exit(kBroken);
+            install_filter({{SYS_clone3, SECCOMP_RET_KILL_PROCESS}, kKillsForChild});
+            give_file_to(4711);
+        },
+        testing::ExitedWithCode(kChanged), "");
+}
+
+TEST_F(Sandbox, AContainerChangesTheOwnerUnlessAFilterForbidsIt) {
     if (std::system("unshare --pid --fork --mount-proc true") != 0)
         GTEST_SKIP() << "it needs namespaces";
-    for (const bool is_first_process : {true, false})
-        for (const bool has_further_filter : {false, true})
-            EXPECT_EXIT(
-                {
-                    if (!enter_container()) ::_exit(kBroken);
-                    install_filter({kLacksClone3});
-                    if (!is_first_process) go_on_in_child();
-                    if (has_further_filter) install_filter({kKillsForChild, kKillsForOwner});
-                    give_file_to(4711);
-                },
-                testing::ExitedWithCode(has_further_filter ? kRefused : kChanged), "");
+    struct Case {
+        std::vector<Rule> of_first_process;
+        std::vector<Rule> of_its_child;
+        int outcome;
+    };
+    for (const Case& one : {Case{{}, {}, kChanged}, Case{{kKillsForOwner}, {}, kRefused},
+                            Case{{}, {kKillsForChild, kKillsForOwner}, kRefused}})
+        EXPECT_EXIT(
+            {
+                if (!enter_container()) ::_exit(kBroken);
+                install_filter({kLacksClone3});
+                install_filter(one.of_first_process);
+                go_on_in_child();
+                if (!one.of_its_child.empty()) install_filter(one.of_its_child);
+                give_file_to(4711);
+            },
+            testing::ExitedWithCode(one.outcome), "");
 }
 
 }  // namespace
