@@ -12,6 +12,7 @@
 
 #include "harness/clock.hpp"
 #include "harness/throughput.hpp"
+#include "rivals/object_pool.hpp"
 
 namespace cinnabar::bench {
 
@@ -71,7 +72,7 @@ namespace {
 // Answers each length of a slice with a rate.
 void serve_pmemobj(const std::string& path, const Channel& parent) {
     ::setenv("PMEM_IS_PMEM_FORCE", "1", 1);
-    PMEMobjpool* const pool = pmemobj_create(path.c_str(), "bank", 32 << 20, 0600);
+    PMEMobjpool* const pool = create_object_pool(path.c_str(), "bank", 32 << 20);
     if (pool == nullptr) throw_error(Errc::io, pmemobj_errormsg());
     void* const bank = pmemobj_direct(pmemobj_root(pool, bank_bytes(kAccounts)));
     Clerk clerk;

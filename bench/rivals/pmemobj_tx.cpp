@@ -6,6 +6,7 @@
 #include <cstring>
 
 #include "rivals/lane_engine.hpp"
+#include "rivals/object_pool.hpp"
 #include "rivals/registry.hpp"
 
 namespace cinnabar::bench {
@@ -84,7 +85,7 @@ class TxEngine final : public LaneEngine<TxWorker> {
     Result<Taken> open(const Setup& setup) override {
         file_.own(setup.path);
         pool_bytes_ = setup.area_bytes + kTxBeside;
-        pool_ = pmemobj_create(setup.path.c_str(), kLayout, pool_bytes_, 0600);
+        pool_ = create_object_pool(setup.path.c_str(), kLayout, pool_bytes_);
         if (pool_ == nullptr) return fail(os::code_of(errno), pmemobj_errormsg());
         prefault(pool_, pool_bytes_);
         if (auto made = allocate(setup.area_bytes); !made) return fail(made.error());

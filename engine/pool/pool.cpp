@@ -177,6 +177,7 @@ void Pool::Impl::lay_out(const Probed& probed) {
     superblock = probed.superblock;
     notes = probed.notes;
     if (pool->had_unsafe_shutdown()) notes.push_back(name + " " + kUnsafeShutdown);
+    if (auto note = pool->note_on_shutdowns()) notes.push_back(std::move(*note));
     file_bytes = probed.file_bytes;
     space = space_of(superblock, pool->base(), probed.catalogue_offset);
     if (!read_only) space.unmap_pages = os::unmap_pages;

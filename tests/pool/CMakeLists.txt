@@ -6,6 +6,9 @@ cinnabar_test(pool
 
 # This program replaces flock and fstatfs, so it is separate.
 cinnabar_test(pool_network_lock SOURCES network_lock_test.cpp LIBRARIES cinnabar::pool UNOPTIMISED)
+# This one replaces pmemobj_open.
+cinnabar_test(pool_device_checks SOURCES device_checks_test.cpp
+              LIBRARIES cinnabar::pool PkgConfig::PMEMOBJ UNOPTIMISED)
 
 # The build without libpmemobj++. Its object comes before the library, and so replaces the other.
 if(CINNABAR_WITH_LIBPMEMOBJCPP AND NOT CMAKE_CROSSCOMPILING)

@@ -133,9 +133,7 @@ TEST_P(Create, TheSmallestPoolOfEverySegmentSizeHoldsFour) {
         ASSERT_TRUE(pool) << pool.error().message;
         EXPECT_GE(pool->space().segments.size(), kSegmentsMin);
         for (const std::byte* p : pool->space().segments)
-            EXPECT_EQ(
-                reinterpret_cast<uintptr_t>(p) % std::min<uint64_t>(segment, uint64_t{2} << 20),
-                0u);
+            EXPECT_EQ(pool->space().offset_of(p) % std::min<uint64_t>(segment, 2 << 20), 0u);
         ASSERT_TRUE(pool->add_stream("a full pool still has room for its tables", false));
         pool->close();
         std::filesystem::remove(path);

@@ -4,6 +4,7 @@
 #include <cerrno>
 
 #include "base/check.hpp"
+#include "pool/pmemobj/blank_pool.hpp"
 #include "pool/pmemobj/object_pool.hpp"
 
 using cinnabar::pool::ObjectPool;
@@ -11,7 +12,9 @@ using cinnabar::pool::ObjectPool;
 int main(int argc, char** argv) {
     CNB_CHECK(argc == 2);
     const std::array<uint64_t, 4> first = {1, 2, 3, 4}, second = {5, 6, 7, 8};
-    ObjectPool pool = ObjectPool::create(argv[1], 8 << 20, 0600);
+    const auto file = cinnabar::os::File::open(argv[1], O_RDWR | O_CREAT);
+    CNB_CHECK(file && file->resize(8 << 20) && cinnabar::pool::write_blank_pool(*file));
+    ObjectPool pool = ObjectPool::open(argv[1]);
     pool.memcpy_persist(&pool.root().extents[0], first.data(), sizeof first);
     pool.close();
 
@@ -28,9 +31,9 @@ int main(int argc, char** argv) {
     pool.close();
 
     try {
-        ObjectPool::create(argv[1], 8 << 20, 0600);
+        ObjectPool::open(file->path().native() + ".missing");
     } catch (const cinnabar::pool::PoolRefused& refused) {
-        return refused.number() == EEXIST ? 0 : 1;
+        return refused.number() == ENOENT ? 0 : 1;
     }
     return 1;
 }

@@ -11,6 +11,7 @@
 
 #include "fixture.hpp"
 #include "pool/file/pool_view.hpp"
+#include "pool/pmemobj/setting.hpp"
 
 namespace cinnabar::pool {
 namespace {
@@ -73,6 +74,7 @@ TEST_P(Open, RefusesAPartOfASet) {
 }
 
 TEST_P(Open, RefusesAnotherLayout) {
+    const Setting on_any_device("sds.at_create", false);
     PMEMobjpool* other = pmemobj_create(path_.c_str(), "somebody else", PMEMOBJ_MIN_POOL, 0600);
     ASSERT_NE(other, nullptr);
     pmemobj_close(other);

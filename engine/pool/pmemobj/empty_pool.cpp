@@ -7,6 +7,7 @@
 #include "pool/catalogue/tables.hpp"
 #include "pool/file/growth.hpp"
 #include "pool/pmemobj/blank_pool.hpp"
+#include "pool/pmemobj/device_checks.hpp"
 #include "pool/pmemobj/layout.hpp"
 #include "pool/pmemobj/pool_mapping.hpp"
 #include "pool/pmemobj/setting.hpp"
@@ -35,13 +36,12 @@ constexpr uint64_t round_up(uint64_t value, uint64_t unit) {
 // keep the new pool locked.
 class OpenPool {
   public:
-    OpenPool(const std::filesystem::path& path, uint64_t pool_bytes, bool is_blank_pool) {
+    OpenPool(const std::filesystem::path& path, uint64_t pool_bytes) {
         const os::ForkBarrier barrier;
-        const Setting allocates("fallocate.at_create", false);
-        const Setting touches_all("prefault.at_create", false);
-        const Setting touches_all_at_open("prefault.at_open", false);
+        const NoMessages quiet;
+        const Setting touches_all("prefault.at_open", false);
         const Setting discards_changes("copy_on_write.at_open", false);
-        pool_ = is_blank_pool ? ObjectPool::open(path) : ObjectPool::create(path, 0, 0);
+        pool_ = ObjectPool::open(path);
         cleanup_.emplace([this, pool_bytes] { os::revoke_mapping(pool_.handle(), pool_bytes); });
     }
     OpenPool(const OpenPool&) = delete;
@@ -114,10 +114,8 @@ Result<FoundCatalogue> make(const os::File& file, const CreateOptions& options) 
     if (auto done = os::fill_randomly(std::as_writable_bytes(std::span(block.pool_id))); !done)
         return fail(std::move(done.error()));
 
-    const bool is_blank_pool = !can_pmemobj_create();
-    if (is_blank_pool)
-        if (auto done = write_blank_pool(file); !done) return fail(std::move(done.error()));
-    OpenPool pool(file.path(), file.size(), is_blank_pool);
+    if (auto done = write_blank_pool(file); !done) return fail(std::move(done.error()));
+    OpenPool pool(file.path(), file.size());
     Root& root = pool->root();
     if (pmemobj_alloc(pool->handle(), &root.catalogue, sizeof(Catalogue) + kPageBytes,
                       kCatalogueType, nullptr, nullptr) != 0)
@@ -151,7 +149,9 @@ Result<FoundCatalogue> lay_out_empty_pool(const os::File& file, const CreateOpti
     if (!has_memory_for_pool(options.pool_bytes)) return fail(os::system_error(ENOMEM, doing));
     try {
         errno = 0;
-        return make(file, options);
+        return make(file, options).and_then([&](const FoundCatalogue& catalogue) {
+            return add_default_device_checks(file).map([&] { return catalogue; });
+        });
     } catch (const PoolRefused& error) {
         if (error.number() == EBADF)
             return fail(Errc::io, "cannot " + doing +

@@ -17,6 +17,11 @@ inline constexpr uint64_t kDescriptorOffset = 4096;
 // The device's count of unsafe shutdowns, a flag that is set while the pool is open, and a
 // checksum.
 inline constexpr ByteRange kShutdownStateRange = {4024, 64};
+inline constexpr uint64_t kOpenFlagOffset = 4040;
+// The checksums of the header and of the descriptor each cover so much.
+inline constexpr uint64_t kSummedBytes = 2048;
+// The first is a bit of the header's first word of features, and the others of its second.
+inline constexpr uint32_t kChecksBadBlocks = 1, kSumsTwoKilobytes = 2, kHasShutdownState = 4;
 
 struct PmemobjHeader {
     std::array<char, 8> signature;

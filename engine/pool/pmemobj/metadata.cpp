@@ -3,6 +3,7 @@
 #include "medium/persist.hpp"
 #include "os/dax.hpp"
 #include "os/mapping.hpp"
+#include "pool/pmemobj/checksum.hpp"
 #include "pool/pmemobj/layout.hpp"
 #include "pool/pmemobj/root.hpp"
 
@@ -10,7 +11,6 @@ namespace cinnabar::pool {
 
 namespace {
 
-constexpr uint64_t kOpenFlagOffset = 4040;
 constexpr uint64_t kRunIdOffset = kDescriptorOffset + offsetof(PmemobjDescriptor, run_id);
 // It is in padding of libpmemobj's, and shares a page with the run id.
 constexpr uint64_t kCleanMarkOffset = kLanesOffset - sizeof(uint64_t);
@@ -22,9 +22,8 @@ constexpr ByteRange kSummedRanges[] = {
 // Returns the first part that differs from the tested layout, or null. The probe has checked the
 // format's number and the lanes.
 const char* untested_part(const os::File& file) {
-    constexpr uint32_t kChecksumOf2KiB = 2, kShutdownState = 4;
     const auto header = file.read_value<PmemobjHeader>(0);
-    if (!header || (header->features[1] & ~kShutdownState) != kChecksumOf2KiB ||
+    if (!header || (header->features[1] & ~kHasShutdownState) != kSumsTwoKilobytes ||
         header->features[2] != 0)
         return "set of features";
     const auto descriptor = file.read_value<PmemobjDescriptor>(kDescriptorOffset);
@@ -36,10 +35,7 @@ const char* untested_part(const os::File& file) {
 template <class T>
 Result<void> write_in_header(const os::File& file, uint64_t offset, const T& value) {
     if (!os::dax_device_of(file.status())) return file.write_durably(offset, value);
-    return os::Mapping::map(file, os::Mapping::Access::write_dax, kLanesOffset)
-        .map([&](const auto& header) {
-            medium::copy_and_persist(header->base() + offset, std::as_bytes(std::span(&value, 1)));
-        });
+    return write_metadata(file, offset, std::as_bytes(std::span(&value, 1)));
 }
 
 Result<void> write_clean_mark(const os::File& file, uint64_t mark) {
@@ -69,6 +65,25 @@ Result<void> extend_zone(const os::File& file, uint64_t offset, uint32_t chunks)
 }
 
 }  // namespace
+
+Result<void> write_metadata(const os::File& file, uint64_t offset, Bytes bytes) {
+    if (!os::dax_device_of(file.status())) return file.write_through(offset, bytes);
+    return os::Mapping::map(file, os::Mapping::Access::write_dax, offset + bytes.size())
+        .map([&](const auto& mapping) {
+            medium::copy_and_persist(mapping->base() + offset, bytes);
+        });
+}
+
+// libpmemobj raises the run id by two.
+bool has_valid_checksums(const os::File& file) {
+    const auto verifies = [&](uint64_t offset, uint64_t length) {
+        std::vector<std::byte> block(length);
+        return file.read(offset, block) == length && has_valid_checksum(block, kSummedBytes);
+    };
+    return verifies(0, kDescriptorOffset) && verifies(kDescriptorOffset, kSummedBytes) &&
+           verifies(kHeapOffset, kHeapHeaderBytes) &&
+           file.read_value<uint64_t>(kRunIdOffset).value_or(1) % 2 == 0;
+}
 
 Result<void> check_tested_layout(const os::File& file) {
     const char* const part = untested_part(file);

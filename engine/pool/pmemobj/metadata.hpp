@@ -11,6 +11,11 @@
 
 namespace cinnabar::pool {
 
+// Writes bytes before the first segment, also on a DAX device. Errors: io, disk_full.
+Result<void> write_metadata(const os::File& file, uint64_t offset, Bytes bytes);
+
+// Whether the bytes verify that the probe leaves to libpmemobj.
+bool has_valid_checksums(const os::File& file);
 // Call it before the metadata is changed or copied. Errors: unsupported_version.
 Result<void> check_tested_layout(const os::File& file);
 

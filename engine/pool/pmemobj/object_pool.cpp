@@ -13,14 +13,6 @@ namespace cinnabar::pool {
 
 using pmem::obj::pool_base;
 
-ObjectPool ObjectPool::create(const std::filesystem::path& path, size_t bytes, mode_t mode) {
-    try {
-        return ObjectPool(pool_base::create(path.native(), kLayoutName, bytes, mode).handle());
-    } catch (const pmem::pool_error& error) {
-        throw PoolRefused(errno, error.what());
-    }
-}
-
 ObjectPool ObjectPool::open(const std::filesystem::path& path) {
     try {
         return ObjectPool(pool_base::open(path.native(), kLayoutName).handle());

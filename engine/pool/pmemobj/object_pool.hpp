@@ -4,7 +4,6 @@
 #pragma once
 
 #include <libpmemobj/base.h>
-#include <sys/types.h>
 
 #include <cstddef>
 #include <filesystem>
@@ -16,7 +15,7 @@
 
 namespace cinnabar::pool {
 
-// libpmemobj has refused to create or open a pool, or to allocate its root.
+// libpmemobj has refused to open a pool, or to allocate its root.
 class PoolRefused : public std::runtime_error {
   public:
     PoolRefused(int number, const char* message) : std::runtime_error(message), number_(number) {}
@@ -32,9 +31,7 @@ class ObjectPool {
   public:
     ObjectPool() = default;
 
-    // These three throw PoolRefused. The first call of `root` allocates the root, zeroed. With a
-    // size of 0, `create` uses a file that exists and holds zeros.
-    static ObjectPool create(const std::filesystem::path& path, size_t bytes, mode_t mode);
+    // These two throw PoolRefused. The first call of `root` allocates the root, zeroed.
     static ObjectPool open(const std::filesystem::path& path);
     Root& root();
 

@@ -21,10 +21,6 @@ T* unless_refused(T* result) {
 
 }  // namespace
 
-ObjectPool ObjectPool::create(const std::filesystem::path& path, size_t bytes, mode_t mode) {
-    return ObjectPool(unless_refused(pmemobj_create(path.c_str(), kLayoutName, bytes, mode)));
-}
-
 ObjectPool ObjectPool::open(const std::filesystem::path& path) {
     return ObjectPool(unless_refused(pmemobj_open(path.c_str(), kLayoutName)));
 }

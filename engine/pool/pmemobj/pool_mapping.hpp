@@ -6,7 +6,8 @@
 //   - The file is on SMB, which allows IO only to the holder of the lock. The same holds there.
 //   - The file is on a memory device without DAX, whose unsafe shutdowns only libpmemobj sees.
 //   - The process cannot make a file in memory.
-// In the last three, a failed write ends the process with a message.
+// In the last three, a failed write ends the process with a message. If libpmemobj refuses the file
+// because it cannot check its device, it gets a WorkingCopy after all.
 //
 // libpmemobj refuses two kinds of sound pool: a copy of one that this process has open in place,
 // and one that was open during an unsafe shutdown. A read-only open maps those itself, without
@@ -44,6 +45,8 @@ class PoolMapping {
     const os::File& mapped_file() const { return mapped_file_; }
     bool is_in_place() const { return !copy_; }
     bool had_unsafe_shutdown() const { return had_unsafe_shutdown_; }
+    // For a pool on persistent memory, a note if an unsafe shutdown would go unnoticed.
+    std::optional<std::string> note_on_shutdowns() const;
 
     // These two change the catalogue of a pool that is open for writing, durably. A crash may tear
     // the first, and the second is atomic. After an error the mapping must be abandoned.
@@ -63,14 +66,19 @@ class PoolMapping {
     uint64_t pmemobj_bytes() const { return copy_ ? copy_->bytes() : bytes_; }
     std::unique_ptr<os::AbortNotice> notice() const;
     Result<void> map_for_log();
+    Result<void> map_shared();
     Result<void> open_pmemobj(const OpenOptions& options);
     Result<ObjectPool> try_open();
-    Result<void> map_privately(uint64_t catalogue_offset);
+    Result<ObjectPool> open_without_device_checks();
+    Result<void> map_privately();
 
     PoolLock& lock_;
     const uint64_t bytes_;
+    const uint64_t catalogue_offset_;
+    const Domain domain_;
     const bool read_only_;
     const bool can_sync_fail_;
+    const bool is_on_memory_device_;
     os::File mapped_file_;
     std::optional<WorkingCopy> copy_;
     ObjectPool pmemobj_;  // It is not open if libpmemobj has refused a read-only open.

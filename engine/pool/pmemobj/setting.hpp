@@ -1,6 +1,7 @@
 // Changes a switch of libpmemobj for one call. The switches belong to the whole process.
 #pragma once
 
+#include <dlfcn.h>
 #include <libpmemobj.h>
 
 #include <cerrno>
@@ -26,6 +27,32 @@ class Setting {
   private:
     const os::ForkBarrier one_thread_at_a_time_;
     const char* const name_;
+    int before_ = 0;
+};
+
+// Since PMDK 2.1, libpmemobj writes each refusal to the system log, and warns there of "silent data
+// corruption" in a pool without device checks. We report what concerns the user ourselves.
+class NoMessages {
+  public:
+    NoMessages() {
+        const auto get = reinterpret_cast<int (*)(int, int*)>(
+            ::dlsym(RTLD_DEFAULT, "pmemobj_log_get_threshold"));
+        if (get == nullptr || get(kMainThreshold, &before_) != 0) return;
+        set_ = reinterpret_cast<Set>(::dlsym(RTLD_DEFAULT, "pmemobj_log_set_threshold"));
+        if (set_ != nullptr) set_(kMainThreshold, kOnlyFatalErrors);
+    }
+    NoMessages(const NoMessages&) = delete;
+    NoMessages& operator=(const NoMessages&) = delete;
+    ~NoMessages() {
+        if (set_ != nullptr) set_(kMainThreshold, before_);
+    }
+
+  private:
+    using Set = int (*)(int threshold, int level);
+    static constexpr int kMainThreshold = 0, kOnlyFatalErrors = 1;
+
+    const os::ForkBarrier one_thread_at_a_time_;
+    Set set_ = nullptr;
     int before_ = 0;
 };
 

@@ -6,27 +6,14 @@
 #include "base/check.hpp"
 #include "base/system_page.hpp"
 #include "pool/catalogue/find_catalogue.hpp"
+#include "pool/pmemobj/checksum.hpp"
+#include "pool/pmemobj/device_checks.hpp"
+#include "pool/pmemobj/metadata.hpp"
 #include "pool/pmemobj/probe.hpp"
 
 namespace cinnabar::pool {
 
 namespace {
-
-// Adds to a 32-bit word, and changes two spare words after it so that Fletcher's checksum stays the
-// same. libpmemobj therefore still finds the corruption of the original.
-void add_under_checksum(std::span<std::byte> bytes, uint64_t word, uint32_t amount,
-                        uint64_t spare) {
-    const auto add = [&](uint64_t offset, uint32_t more) {
-        uint32_t value = 0;
-        std::memcpy(&value, &bytes[offset], sizeof value);
-        value += more;
-        std::memcpy(&bytes[offset], &value, sizeof value);
-    };
-    const auto distance = static_cast<uint32_t>((spare - word) / sizeof amount);
-    add(word, amount);
-    add(spare, -amount * (distance + 1));
-    add(spare + sizeof amount, amount * distance);
-}
 
 bool has_log_entry(Bytes lane) {
     return std::ranges::any_of(kLogs, [&](const LogPlace& log) {
@@ -118,10 +105,12 @@ uint64_t WorkingCopy::heap_offset() const {
 
 Result<void> WorkingCopy::load() {
     if (auto done = load_lanes().and_then([this] { return load(0, head_); }); !done) return done;
+    if (was_left_open_elsewhere(head_)) return fail(unsafe_shutdown_error(pool_.path()));
     uint32_t random = 0;
     if (auto done = os::fill_randomly(std::as_writable_bytes(std::span(&random, 1))); !done)
         return done;
     std::vector<std::byte> head = head_;
+    hide_device_checks(head);
     constexpr uint64_t kId = offsetof(PmemobjHeader, poolset_id);
     add_under_checksum(head, kId, random | 1U, kId + sizeof random);
     add_under_checksum(head, kDescriptorOffset + offsetof(PmemobjDescriptor, lanes),
@@ -140,14 +129,17 @@ Result<void> WorkingCopy::write_open(const ObjectPool& opened) {
     if (!limit_lanes(opened, static_cast<uint32_t>(undo_heads_.size())))
         return fail(Errc::unsupported_version,
                     "cannot open " + quoted(pool_.path()) +
-                        ": this version of libpmemobj is not supported; use PMDK 1.12 or 1.13");
+                        ": this version of libpmemobj is not supported; use PMDK 1.12 to 2.1");
     std::array<std::byte, kLanesOffset> head = {};
     if (auto count = copy_.read(0, head); !count) return fail(std::move(count.error()));
     for (const ByteRange& own : {ByteRange{0, sizeof(PmemobjHeader)},
                                  {kDescriptorOffset, offsetof(PmemobjDescriptor, root_offset)},
                                  {kHeapBytesOffset, sizeof(uint64_t)}})
         std::memcpy(&head.at(own.offset_bytes), &head_.at(own.offset_bytes), own.length_bytes);
-    if (auto done = pool_.write_through(0, head); !done) return done;
+    if (tracks_shutdowns(head_))
+        std::ranges::copy(shutdown_state_without_count(true),
+                          &head.at(kShutdownStateRange.offset_bytes));
+    if (auto done = write_metadata(pool_, 0, head); !done) return done;
     const std::vector<uint64_t> rolled_back = take_changed_lanes(opened);
     if (rolled_back.empty()) return {};
     return write_from_copy({catalogue_offset_, sizeof(format::Catalogue)}).and_then([&] {
@@ -169,18 +161,20 @@ Result<void> WorkingCopy::change(ObjectPool& opened, uint64_t offset, Bytes valu
     };
     Result<void> done;
     opened.copy_atomically(place, value, [&] { done = write_undo_log(); });
-    return done.and_then([&] { return pool_.write_through(offset, value); })
+    return done.and_then([&] { return write_metadata(pool_, offset, value); })
         .and_then(write_undo_log);
 }
 
 Result<void> WorkingCopy::write_close() const {
-    return write_from_copy(kShutdownStateRange);
+    if (!tracks_shutdowns(head_)) return {};
+    return write_metadata(pool_, kShutdownStateRange.offset_bytes,
+                          shutdown_state_without_count(false));
 }
 
 Result<void> WorkingCopy::write_from_copy(ByteRange range) const {
     std::vector<std::byte> bytes(range.length_bytes);
     return copy_.read(range.offset_bytes, bytes).and_then([&](size_t) {
-        return pool_.write_through(range.offset_bytes, bytes);
+        return write_metadata(pool_, range.offset_bytes, bytes);
     });
 }
 

@@ -1,5 +1,5 @@
 // A copy in memory of libpmemobj's metadata and of the catalogue, which libpmemobj opens in place
-// of a pool on a disk.
+// of a pool on a disk, or on a device that it refuses (device_checks.hpp).
 //
 // libpmemobj aborts the process if an msync fails, and cannot lock a file on NFS. A sync of the
 // copy cannot fail. This class writes what libpmemobj has changed to the pool's file, in the order
@@ -30,6 +30,7 @@ class WorkingCopy {
     static std::optional<WorkingCopy> make(os::File pool, uint64_t catalogue_offset);
 
     // Checks the lanes, and fills the copy from the file. libpmemobj then opens path().
+    // Errors: corrupt, io, no_memory, unsafe_shutdown.
     Result<void> load();
     const std::filesystem::path& path() const { return copy_.path(); }
     uint64_t bytes() const { return bytes_; }
