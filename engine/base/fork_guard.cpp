@@ -3,36 +3,39 @@
 #include <pthread.h>
 #include <sys/mman.h>
 
-#include <new>
-
 namespace cinnabar {
 
 namespace {
 
-constinit std::atomic<uint32_t> plain_word{0};
+// The word has a page of the library's zeroed data to itself, which goes when that is unloaded.
+#ifdef __aarch64__
+constexpr size_t kLargestPageBytes = 64 << 10;
+#else
+constexpr size_t kLargestPageBytes = 4 << 10;
+#endif
+struct alignas(kLargestPageBytes) PageOfWord {
+    std::atomic<uint32_t> word{0};
+};
+constinit PageOfWord page_of_word;
 
 // Counts on through forks: no child gets the number of a process that it descends from. Process
 // numbers would not do, since a child may have its parent's (each the first of a namespace of its
 // own), or that of one further back which has ended.
 constinit std::atomic<uint32_t> lives{0};
 
-std::atomic<uint32_t>* make_word() {
-    constexpr size_t page_bytes = 4096;
-    void* page =
-        mmap(nullptr, page_bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-    if (page != MAP_FAILED && madvise(page, page_bytes, MADV_WIPEONFORK) == 0)
-        return new (page) std::atomic<uint32_t>(0);
-    return &plain_word;
+// Returns whether the kernel wipes the word.
+bool clear_word_on_fork() {
+    static const bool is_wiped = [] {
+        // The handler is always registered: qemu-user accepts MADV_WIPEONFORK and ignores it.
+        pthread_atfork(nullptr, nullptr, [] { page_of_word.word.store(0); });
+        return madvise(&page_of_word, sizeof page_of_word, MADV_WIPEONFORK) == 0;
+    }();
+    return is_wiped;
 }
 
 std::atomic<uint32_t>& word_of_process() {
-    static std::atomic<uint32_t>* const word = [] {
-        // The handler is always registered: qemu-user accepts MADV_WIPEONFORK and ignores it.
-        static std::atomic<uint32_t>* const made = make_word();
-        pthread_atfork(nullptr, nullptr, [] { made->store(0); });
-        return made;
-    }();
-    return *word;
+    clear_word_on_fork();
+    return page_of_word.word;
 }
 
 // Before any thread can fork beside it.
@@ -41,7 +44,7 @@ std::atomic<uint32_t>& word_of_process() {
 }  // namespace
 
 bool wiped_on_fork() {
-    return &word_of_process() != &plain_word;
+    return clear_word_on_fork();
 }
 
 const std::atomic<uint32_t>& alive_word() {

@@ -9,7 +9,7 @@ namespace cinnabar {
 
 // A waiting thread calls this every kInterruptionInterval if it is set, and holds no mutex then.
 using InterruptionHook = bool (*)();
-inline constinit thread_local InterruptionHook is_interrupted = nullptr;
+extern constinit thread_local InterruptionHook is_interrupted;
 inline constexpr std::chrono::milliseconds kInterruptionInterval{50};
 
 inline tl::unexpected<Error> interrupted() {

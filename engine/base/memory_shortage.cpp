@@ -6,6 +6,8 @@
 #include <new>
 #include <thread>
 
+#include "base/new_handler_chain.hpp"
+
 namespace cinnabar {
 
 namespace {
@@ -14,7 +16,6 @@ namespace {
 // the kernel's strict accounting, and occupies no page. Each piece lets malloc grow its heap once.
 constexpr size_t kReservePieceBytes = size_t{256} << 10;
 std::array<std::atomic<void*>, 8> memory_reserve = {};
-std::atomic<std::new_handler> handler_of_program = nullptr;
 
 bool release_reserve_piece() {
     for (std::atomic<void*>& piece : memory_reserve)
@@ -38,11 +39,12 @@ constinit thread_local OnMemoryShortage::Choice OnMemoryShortage::of_this_thread
 std::atomic<bool> OnMemoryShortage::is_reserve_short = false;
 
 void OnMemoryShortage::prepare() {
-    // The library may be unloaded, and its handler with it.
+    // The library may be unloaded.
     static const struct Installed {
-        Installed() { handler_of_program = std::set_new_handler(handle); }
+        ChainedNewHandler handler{handle};
         ~Installed() {
-            if (std::get_new_handler() == handle) std::set_new_handler(handler_of_program);
+            while (release_reserve_piece()) {
+            }
         }
     } installed;
     refill();
@@ -51,7 +53,7 @@ void OnMemoryShortage::prepare() {
 // Operator new tries again when this returns.
 void OnMemoryShortage::handle() {
     if (of_this_thread == fail) {
-        if (const std::new_handler other = handler_of_program) return other();
+        if (const std::new_handler other = ChainedNewHandler::next()) return other();
         throw std::bad_alloc();
     }
     const bool has_released = release_reserve_piece();

@@ -8,6 +8,8 @@
 
 namespace cinnabar {
 
+constinit thread_local uint32_t detail::slot_of_this_thread = detail::kNoSlotYet;
+
 namespace {
 
 static_assert(kThreadSlots == 64, "one bit of a word each");

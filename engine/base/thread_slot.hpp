@@ -11,7 +11,7 @@ inline constexpr uint32_t kThreadSlots = 64;
 namespace detail {
 
 inline constexpr uint32_t kNoSlotYet = 0xFFFFFFFF;
-inline constinit thread_local uint32_t slot_of_this_thread = kNoSlotYet;
+extern constinit thread_local uint32_t slot_of_this_thread;
 uint32_t claim_thread_slot();
 
 }  // namespace detail

@@ -2,6 +2,7 @@
 // and characters that stand still, numbers are written digit by digit.
 #include "os/bus_error.hpp"
 
+#include <dlfcn.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -187,6 +188,9 @@ Result<void> end_on_bus_error(int exit_status) {
         ::sigaction(SIGBUS, &action, nullptr) != 0)
         return fail(os::system_error(errno, "install a SIGBUS handler"));
     installed = true;
+    // A handler that is installed later may call this one, and could not be told to stop.
+    if (Dl_info object = {}; ::dladdr(&installed, &object) != 0)
+        ::dlopen(object.dli_fname, RTLD_LAZY | RTLD_NOLOAD | RTLD_NODELETE);
     return {};
 }
 

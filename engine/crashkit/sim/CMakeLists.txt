@@ -54,6 +54,7 @@ target_compile_definitions(cinnabar_hooked_checksum PRIVATE CINNABAR_HOOKS)
 add_library(cinnabar_hooked OBJECT EXCLUDE_FROM_ALL
     ../../base/check.cpp ../../base/escape.cpp ../../base/fork_guard.cpp ../../base/result.cpp
     ../../wait/blocking.cpp ../../wait/completion.cpp ../../base/memory_shortage.cpp
+    ../../base/interruption.cpp ../../base/new_handler_chain.cpp
     ../../base/program_signals.cpp ../../wait/waits.cpp
     ../../base/spinning_mutex.cpp ../../base/thread_slot.cpp ../../seam/site.cpp
     ../../format/codec.cpp ../../format/verdict.cpp

@@ -23,7 +23,8 @@ namespace cinnabar {
 //
 // For the whole process; a handler that is installed later takes this one's place. Any thread,
 // any number of times: a further call changes the status. The first 64 pools that are open at a
-// time are known; names of more than 4000 bytes are cut.
+// time are known; names of more than 4000 bytes are cut. A plug-in that has installed the
+// handler stays loaded.
 // Errors: invalid_argument (a status that is not 1 to 255), io.
 Result<void> end_on_bus_error(int exit_status);
 
