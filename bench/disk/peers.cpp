@@ -40,9 +40,13 @@ Case open_rocksdb(const std::string& path, const Load& load, bool recycles) {
         // Before version 9.1, the other modes silently turn recycling off.
         options.wal_recovery_mode = rocksdb::WALRecoveryMode::kSkipAnyCorruptedRecords;
     }
+#if ROCKSDB_MAJOR >= 10
+    std::unique_ptr<rocksdb::DB> opened;
+#else
     rocksdb::DB* opened = nullptr;
+#endif
     check(rocksdb::DB::Open(options, path, &opened));
-    const std::shared_ptr<rocksdb::DB> db(opened);
+    const std::shared_ptr<rocksdb::DB> db(std::move(opened));
     if (recycles) leave_files_to_recycle(*db, options);
     const auto keys = std::make_shared<std::atomic<uint64_t>>(0);
     const auto slice = [db, keys, load, value = std::string(load.record_bytes, 'r')] {

@@ -134,10 +134,11 @@ stage::Counted Actor::count() {
 stage::Counted Actor::count_at(size_t peer) {
     grpc::ClientContext context;
     stage::Counted counted;
-    if (member_.link.is_direct())
-        counted.ParseFromString(value_of(node_->rpc().call(member_.peers.at(peer), "count", {})));
-    else
+    if (!member_.link.is_direct())
         value_of(stubs_.at(peer)->Count(&context, {}, &counted));
+    else if (!counted.ParseFromString(
+                 value_of(node_->rpc().call(member_.peers.at(peer), "count", {}))))
+        throw_error(Errc::failed, "the reply of a peer is malformed");
     return counted;
 }
 

@@ -128,7 +128,7 @@ Json measure_scans(Run& run, const RecoveryBenchOptions& options, const Scratch&
     Json rows;
     for (unsigned threads = 1; threads <= stream_count(); ++threads)
         rows.push_back(scan_row(run, options.round_count(), pool.space(), threads, frames));
-    pool.close();
+    value_of(pool.close());
     std::filesystem::remove(scratch / "scan");
     return rows;
 }

@@ -10,9 +10,13 @@ int main() {
     rocksdb::Options options;
     options.env = env.get();
     options.create_if_missing = true;
+#if ROCKSDB_MAJOR >= 10
+    std::unique_ptr<rocksdb::DB> opened;
+#else
     rocksdb::DB* opened = nullptr;
+#endif
     if (status.ok()) status = rocksdb::DB::Open(options, "counter.db", &opened);
-    const std::unique_ptr<rocksdb::DB> database(opened);
+    const std::unique_ptr<rocksdb::DB> database(std::move(opened));
 
     std::string runs;
     if (status.ok()) status = database->Get({}, "runs", &runs);

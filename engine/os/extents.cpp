@@ -22,7 +22,8 @@ std::optional<std::vector<Extent>> extents_of(const File& file, ByteRange range)
         map->fm_length = end - at;
         map->fm_extent_count = kExtentsAtOnce;
         if (::ioctl(file.descriptor(), FS_IOC_FIEMAP, map) != 0) return std::nullopt;
-        for (const fiemap_extent& extent : std::span(&map->fm_extents[0], map->fm_mapped_extents)) {
+        const auto* const listed = reinterpret_cast<const fiemap_extent*>(&buffer[sizeof(fiemap)]);
+        for (const fiemap_extent& extent : std::span(listed, map->fm_mapped_extents)) {
             found.push_back({.begin = std::max<uint64_t>(extent.fe_logical, at),
                              .end = std::min<uint64_t>(extent.fe_logical + extent.fe_length, end),
                              .is_unwritten = (extent.fe_flags & FIEMAP_EXTENT_UNWRITTEN) != 0,

@@ -119,7 +119,8 @@ std::optional<RestoreCheck::Evidence> RestoreCheck::on_session(const NodeLife& p
     if (is_checked({node, *restored})) {
         lock.lock();
         known.restored = *restored;
-        return known.unanswered = std::nullopt;
+        known.unanswered.reset();
+        return {};
     }
 
     SharedCommits shared(node, *restored);

@@ -56,8 +56,8 @@ bool Ledger::add(const Tid& tid, uint32_t item) {
     if (!work) return false;
     if (keeps_records_) {
         const auto bytes = std::as_bytes(std::span(&item, 1));
-        std::vector<std::byte> record(bytes.begin(), bytes.end());
-        record.resize(std::max(around_.record_bytes, record.size()));
+        std::vector<std::byte> record(std::max(around_.record_bytes, bytes.size()));
+        std::ranges::copy(bytes, record.begin());
         if (!work->append(record)) return false;
     }
     open_[tid].insert(item);

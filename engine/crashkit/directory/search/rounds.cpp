@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <bit>
 #include <random>
+#include <utility>
 
 #include "crashkit/sim/budget.hpp"
 
@@ -114,7 +115,7 @@ std::optional<LikelyImage> Rounds::next(bool only_extremes) {
     for (;; ++cycle_, turn_ = groups_.begin()) {
         const auto first = std::ranges::find_if(groups_, is_open);
         if (first == groups_.end()) return std::nullopt;
-        const bool is_sample = cycle_ < std::bit_width(sim::kFirstPassImages);
+        const bool is_sample = std::cmp_less(cycle_, std::bit_width(sim::kFirstPassImages));
         const uint64_t turn_length = is_sample
                                          ? (uint64_t{1} << cycle_) - (uint64_t{1} << cycle_) / 2
                                          : sim::kFirstPassImages;
