@@ -23,6 +23,7 @@ set(CINNABAR_WITH_LIBPMEMOBJCPP AUTO CACHE STRING "Use libpmemobj++, and not lib
 
 option(CINNABAR_BUILD_EXAMPLES "Build the examples" ${PROJECT_IS_TOP_LEVEL})
 option(CINNABAR_WITH_ROCKSDB "Build the RocksDB plugin with the bindings, if RocksDB is found" ON)
+option(CINNABAR_SHARED_LIBS "Make cinnabar::cinnabar shared libraries" ${BUILD_SHARED_LIBS})
 option(CINNABAR_INSTALL "Generate the install rules" ${PROJECT_IS_TOP_LEVEL})
 option(CINNABAR_PROGRAM_ALONE "Build the helpers of cinnabar_program only with `all`" OFF)
 option(CINNABAR_WERROR "Treat warnings as errors" OFF)
@@ -58,6 +59,15 @@ if(PROJECT_IS_TOP_LEVEL)
     include(tools/cmake/ccache.cmake)
 endif()
 
+# Offsets have 64 bits on all supported processors. These macros would only rename the functions
+# that the crash tester defines in place of the C library's.
+add_compile_options(-U_FILE_OFFSET_BITS -U_TIME_BITS)
+if(CINNABAR_SHARED_LIBS AND NOT DEFINED CMAKE_INSTALL_RPATH)
+    file(RELATIVE_PATH to_libraries ${CMAKE_INSTALL_FULL_BINDIR} ${CMAKE_INSTALL_FULL_LIBDIR})
+    # These serve the libraries, the plug-ins, the programs and the Python package.
+    set(CMAKE_INSTALL_RPATH $ORIGIN $ORIGIN/.. $ORIGIN/${to_libraries} ${CMAKE_INSTALL_FULL_LIBDIR})
+endif()
+
 # Flags of our own code alone; consumers never inherit them.
 add_library(cinnabar_flags INTERFACE)
 target_compile_options(cinnabar_flags INTERFACE -Wall -Wextra -Wshadow -Wconversion
@@ -82,6 +92,11 @@ add_subdirectory(engine)
 if(NOT PROJECT_IS_TOP_LEVEL AND NOT CINNABAR_INSTALL)
     # Who embeds the engine builds the rooms that it links, and no simulator.
     set_property(DIRECTORY engine PROPERTY EXCLUDE_FROM_ALL ON)
+    if(CINNABAR_SHARED_LIBS)    # The parent's installed programs need them.
+        get_target_property(shared cinnabar_cinnabar INTERFACE_LINK_LIBRARIES)
+        set_target_properties(${shared} PROPERTIES EXCLUDE_FROM_ALL OFF)
+        install(TARGETS ${shared} LIBRARY COMPONENT runtime NAMELINK_SKIP)
+    endif()
 endif()
 if(CINNABAR_BUILD_EXAMPLES OR CINNABAR_BUILD_TESTS)
     enable_language(C)

@@ -2,6 +2,20 @@
 include(${cinnabar_SOURCE_DIR}/tools/cmake/proto.cmake)
 include(${cinnabar_SOURCE_DIR}/tools/cmake/rooms.cmake)
 
+# The C++ ABI may change with each minor version.
+function(cinnabar_shared_room TARGET SOURCES EXTERNAL)
+    add_library(${TARGET} SHARED ${SOURCES})
+    set_target_properties(${TARGET} PROPERTIES VERSION ${PROJECT_VERSION} DEFINE_SYMBOL ""
+                          SOVERSION ${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR})
+    foreach(library IN LISTS EXTERNAL)    # Its inline functions call them from other libraries.
+        target_link_libraries(${TARGET} INTERFACE $<LINK_ONLY:${library}>)
+    endforeach()
+endfunction()
+
+# These are not part of cinnabar::cinnabar. The first three link further libraries, and programs do
+# not ship the simulator and what is built on it. They are always static.
+set(apart backup ipc metrics sim cluster explain crash crash_directory trials)
+
 # cinnabar_room(NAME SOURCES file ... [USES room ...] [LIBRARIES target ...])
 # USES and LIBRARIES say what this room takes of what the table allows it; more is an error.
 function(cinnabar_room NAME)
@@ -16,7 +30,11 @@ function(cinnabar_room NAME)
                             "${ROOM_USES} ${ROOM_LIBRARIES} ${ROOM_UNPARSED_ARGUMENTS}")
     endif()
 
-    add_library(cinnabar_${NAME} STATIC ${ROOM_SOURCES})
+    if(CINNABAR_SHARED_LIBS AND NOT NAME IN_LIST apart)
+        cinnabar_shared_room(cinnabar_${NAME} "${ROOM_SOURCES}" "${external}")
+    else()
+        add_library(cinnabar_${NAME} STATIC ${ROOM_SOURCES})
+    endif()
     add_library(cinnabar::${NAME} ALIAS cinnabar_${NAME})
     set_target_properties(cinnabar_${NAME} PROPERTIES EXPORT_NAME ${NAME}
                           POSITION_INDEPENDENT_CODE ON)
@@ -41,10 +59,9 @@ foreach(room IN LISTS table)
     add_subdirectory(${folder})
 endforeach()
 
-# The whole engine, as embedders name it. Apart are backup, ipc and metrics, which link further
-# libraries, and the simulator with the rooms on it, which programs do not ship.
+# The whole engine, as embedders name it.
 get_property(rooms GLOBAL PROPERTY CINNABAR_ROOMS)
-list(REMOVE_ITEM rooms backup ipc metrics sim cluster explain crash crash_directory trials)
+list(REMOVE_ITEM rooms ${apart})
 list(TRANSFORM rooms PREPEND cinnabar_)
 add_library(cinnabar_cinnabar INTERFACE)
 add_library(cinnabar::cinnabar ALIAS cinnabar_cinnabar)

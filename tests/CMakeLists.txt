@@ -107,7 +107,8 @@ if(CINNABAR_SANITIZE MATCHES fuzzer)
 endif()
 if(NOT CINNABAR_SANITIZE)
     # Tests of the house and of whole programs.
-    list(APPEND folders model dax disk_faults golden examples layering packaging release tidy go)
+    list(APPEND folders model dax disk_faults embedding golden examples layering packaging release
+         tidy go toolchain)
 endif()
 if(CMAKE_CROSSCOMPILING)
     # The other tests start programs, or need more libraries than tools/aarch64 unpacks.

@@ -26,8 +26,6 @@ target_link_options(cinnabar_python
 # The plug-in (native/rpc.cpp) has no engine of its own. So it takes the files of its libraries, and
 # not their targets, which would bring the engine with them.
 if(TARGET cinnabar_c_rpc_objects)
-    string(JOIN ,cinnabar_ whole WHOLE_ARCHIVE base seam os wait locks commit node)
-    set_property(TARGET cinnabar_python PROPERTY LINK_LIBRARY_OVERRIDE ${whole})
     add_library(cinnabar_python_plugin MODULE $<TARGET_OBJECTS:cinnabar_c_rpc_objects>)
     set_target_properties(cinnabar_python_plugin PROPERTIES PREFIX "" OUTPUT_NAME _rpc_plugin
         LIBRARY_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/cinnabar_log LINKER_LANGUAGE CXX
@@ -39,6 +37,14 @@ if(TARGET cinnabar_c_rpc_objects)
     endif()
     target_link_libraries(cinnabar_python_plugin
         PRIVATE $<TARGET_FILE:cinnabar_rpc> PkgConfig::CINNABAR_RPC)
+    if(CINNABAR_SHARED_LIBS)
+        target_link_libraries(cinnabar_python_plugin PRIVATE cinnabar::node)
+        set_property(TARGET cinnabar_python_plugin
+                     APPEND PROPERTY INSTALL_RPATH ${CMAKE_INSTALL_RPATH})
+    else()
+        string(JOIN ,cinnabar_ whole WHOLE_ARCHIVE base seam os wait locks commit node)
+        set_property(TARGET cinnabar_python PROPERTY LINK_LIBRARY_OVERRIDE ${whole})
+    endif()
     add_dependencies(cinnabar_python_plugin cinnabar_rpc cinnabar_python)
     # As a library, CMake would look for the module by a name that begins with "lib".
     target_link_options(cinnabar_python_plugin PRIVATE LINKER:--no-as-needed

@@ -14,6 +14,7 @@ install(DIRECTORY ${cinnabar_SOURCE_DIR}/engine/include/cinnabar
         DESTINATION ${CMAKE_INSTALL_INCLUDEDIR} FILES_MATCHING PATTERN "*.hpp")
 install(TARGETS ${libraries} cinnabar_crash_interposer cinnabar_cinnabar EXPORT cinnabar
         ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR}
+        LIBRARY COMPONENT runtime NAMELINK_COMPONENT dev
         INCLUDES DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
 if(TARGET cinnabar_crash_hooks)
     install(TARGETS cinnabar_crash_hooks EXPORT cinnabar
@@ -29,6 +30,7 @@ write_basic_package_version_file(${PROJECT_BINARY_DIR}/package/cinnabar-config-v
     COMPATIBILITY AnyNewerVersion)
 install(FILES ${PROJECT_BINARY_DIR}/package/cinnabar-config.cmake
               ${PROJECT_BINARY_DIR}/package/cinnabar-config-version.cmake
+              ${CMAKE_CURRENT_LIST_DIR}/find_libraries.cmake
         DESTINATION ${folder})
 
 # cinnabar_pc(NAME DESCRIPTION text REQUIRES packages LIBS flags [CFLAGS flags])

@@ -12,6 +12,13 @@ target_include_directories(cinnabar_crash_preload PRIVATE ${cinnabar_SOURCE_DIR}
 target_link_options(cinnabar_crash_preload PRIVATE -Wl,--exclude-libs,ALL -Wl,--as-needed
                     -Wl,--no-undefined -Wl,-z,now -static-libstdc++
                     -Wl,--version-script=${CMAKE_CURRENT_SOURCE_DIR}/exports.map)
+if(CINNABAR_SHARED_LIBS)    # A workload may load the engine itself, so this has a copy of its own.
+    get_property(rooms GLOBAL PROPERTY CINNABAR_BELOW_crash)
+    list(TRANSFORM rooms REPLACE ".+" "$<TARGET_OBJECTS:cinnabar_\\0>")
+    add_library(cinnabar_crash_copy STATIC $<TARGET_OBJECTS:cinnabar_crash> ${rooms})
+    set_target_properties(cinnabar_crash_copy PROPERTIES LINKER_LANGUAGE CXX)
+    target_link_libraries(cinnabar_crash_preload PRIVATE cinnabar_crash_copy)
+endif()
 target_link_libraries(cinnabar_crash_preload PRIVATE cinnabar_crash PkgConfig::PMEM cinnabar_flags
                       Threads::Threads ${CMAKE_DL_LIBS})
 if(CINNABAR_ZYDIS)
