@@ -21,7 +21,8 @@ int32_t tell(const py::tuple& said, cnb_text* text) {
 }
 
 int32_t run_workload(void* context, cnb_history* history, cnb_text* why) {
-    const auto& test = *static_cast<CrashTest*>(context);
+    auto& test = *static_cast<CrashTest*>(context);
+    test.fork_notice.give();
     return called_back(
         [&] { return tell(call_python(test.workload, Handle::make(history)), why); });
 }
@@ -73,7 +74,8 @@ py::tuple run(const Handle& region, const py::tuple& functions, uint64_t seed, u
     stated.image_folder = c_text(image_folder);
     stated.page_folder = c_text(page_folder);
     char *text = nullptr, *json = nullptr;
-    check(cnb_crash_run(region, &stated, nullptr, &text, &json));
+    check(test.fork_notice.around(
+        [&] { return cnb_crash_run(region, &stated, nullptr, &text, &json); }));
     return py::make_tuple(take_text(text), take_text(json));
 }
 
@@ -120,7 +122,9 @@ void add_crash(py::module_& module) {
         CrashTest test{functions[0], functions[1], functions[2]};
         const cnb_crash_test stated = c_test(test);
         char* image = nullptr;
-        check(cnb_crash_image(region, &stated, c_text(replay), &image));
+        const char* const place = c_text(replay);
+        check(test.fork_notice.around(
+            [&] { return cnb_crash_image(region, &stated, place, &image); }));
         return bytes_of({std::unique_ptr<char, void (*)(void*)>(image, std::free).get(), length});
     });
 }

@@ -16,7 +16,7 @@ namespace cinnabar::python {
 namespace {
 
 // Calls the functions of a test in the forked processes that run them.
-class ForkedCaller {
+class ForkedCaller : public ForkNotice {
   public:
     // Each function returns a status and a text. A negative status means that it raised.
     template <class... Arguments>
@@ -26,11 +26,6 @@ class ForkedCaller {
         if (said[0].cast<int>() < 0) throw std::runtime_error(text);
         return text;
     }
-
-    void notice_fork() { fork_notice_.give(); }
-
-  private:
-    ForkNotice fork_notice_;
 };
 
 [[noreturn]] void raise_error(const Error& error) {
@@ -46,7 +41,7 @@ crash::Oracle directory_oracle(const py::object& oracle, ForkedCaller& caller) {
                                    crash::atomic_records};
     if (py::isinstance<py::int_>(oracle)) return kReady.at(oracle.cast<size_t>())();
     return [oracle, &caller](std::string_view digest, const crash::History& history) {
-        caller.notice_fork();
+        caller.give();
         py::list operations;
         for (const crash::History::Operation& operation : history.operations())
             operations.append(py::make_tuple(py::bytes(operation.what), operation.acknowledged));
@@ -57,13 +52,13 @@ crash::Oracle directory_oracle(const py::object& oracle, ForkedCaller& caller) {
 crash::Test directory_test(const py::tuple& functions, ForkedCaller& caller) {
     crash::Test test;
     test.workload = [&](crash::History& history) {
-        caller.notice_fork();
+        caller.give();
         const py::cpp_function begin([&](const std::string& what) { return history.begin(what); });
         const py::cpp_function acknowledge([&](size_t number) { history.acknowledge(number); });
         caller.call(functions[0], begin, acknowledge);
     };
     test.recover_file = [&](const std::string& path) {
-        caller.notice_fork();
+        caller.give();
         return caller.call(functions[1], py::bytes(path));
     };
     test.check = directory_oracle(functions[2], caller);
@@ -102,13 +97,16 @@ py::tuple run_in_directory(const std::string& directory, const py::tuple& functi
     for (const py::handle entry : accepted) options.accepted.push_back(entry.cast<std::string>());
     options.replies_acknowledge = replies_acknowledge;
     options.uses_recording = uses_recording;
-    // The exception of a signal handler stays set until the run has ended.
-    options.on_progress = [](const std::string&) {
-        return PyErr_Occurred() == nullptr && PyErr_CheckSignals() == 0;
-    };
     ForkedCaller caller;
-    const auto report =
-        crash::run_directory(c_text(directory), directory_test(functions, caller), options);
+    // The exception of a signal handler stays set until the run has ended.
+    options.on_progress = [&](const std::string&) {
+        caller.give();
+        return PyErr_Occurred() == nullptr && Py_MakePendingCalls() == 0 &&
+               PyErr_CheckSignals() == 0;
+    };
+    const std::string path = c_text(directory);
+    const crash::Test test = directory_test(functions, caller);
+    const auto report = caller.around([&] { return crash::run_directory(path, test, options); });
     if (PyErr_Occurred() != nullptr) throw py::error_already_set();
     if (!report) raise_error(report.error());
     return py::make_tuple(str_of(report->text().c_str()), report->json(),
