@@ -2,8 +2,9 @@
 # Python_EXECUTABLE names another. The module has the C ABI within it, and needs no libcinnabar.
 set(CINNABAR_PYTHON ${Python_EXECUTABLE} CACHE INTERNAL "")
 set(CINNABAR_PYTHON_MINOR ${Python_VERSION_MINOR} CACHE INTERNAL "")
-set(CINNABAR_PYTHON_DIR lib/python3/dist-packages CACHE STRING
-    "Where the Python package is installed, from the prefix on")
+set(usual_folder lib/python3/dist-packages)
+set(CINNABAR_PYTHON_DIR ${usual_folder} CACHE STRING
+    "The Python package's folder in the prefix; the default gets a link to where Python looks")
 
 Python_add_library(cinnabar_python MODULE WITH_SOABI
     native/border.cpp native/completions.cpp native/crash.cpp native/log.cpp
@@ -67,8 +68,22 @@ foreach(file IN LISTS files)
     file(CREATE_LINK ${CMAKE_CURRENT_SOURCE_DIR}/${file} ${CMAKE_CURRENT_BINARY_DIR}/${file}
          SYMBOLIC)
 endforeach()
-if(CINNABAR_INSTALL)
-    set(folder ${CINNABAR_PYTHON_DIR}/cinnabar_log)
-    install(TARGETS cinnabar_python ${plugin} LIBRARY DESTINATION ${folder} COMPONENT python)
-    install(FILES ${files} DESTINATION ${folder} COMPONENT python)
+if(NOT CINNABAR_INSTALL)
+    return()
+endif()
+
+# Where Python looks depends on the prefix, which `cmake --install --prefix` may still change.
+set(folder ${CINNABAR_PYTHON_DIR})
+if(CINNABAR_PYTHON_DIR STREQUAL usual_folder)
+    set(folder "\${python_folder}")
+    install(CODE "set(python_link_folder ${usual_folder})
+        execute_process(OUTPUT_VARIABLE python_folder COMMAND_ERROR_IS_FATAL ANY
+            COMMAND [[${Python_EXECUTABLE}]] [[${CMAKE_CURRENT_SOURCE_DIR}/install_folder.py]]
+                    \"\${CMAKE_INSTALL_PREFIX}/\")" COMPONENT python)
+endif()
+install(TARGETS cinnabar_python ${plugin} LIBRARY DESTINATION ${folder}/cinnabar_log
+        COMPONENT python)
+install(FILES ${files} DESTINATION ${folder}/cinnabar_log COMPONENT python)
+if(CINNABAR_PYTHON_DIR STREQUAL usual_folder)
+    install(SCRIPT install_link.cmake COMPONENT python)
 endif()
