@@ -12,7 +12,7 @@ function(add_packaging_test NAME)
     set(environment CXX=${CMAKE_CXX_COMPILER} CMAKE=${CMAKE_COMMAND}
         CTEST=${CMAKE_CTEST_COMMAND} VERSION=${cinnabar_VERSION} PYTHON=${CINNABAR_PYTHON})
     set_tests_properties(packaging.${NAME} PROPERTIES LABELS packaging TIMEOUT 900
-                         ENVIRONMENT "${environment}")
+                         SKIP_RETURN_CODE 77 ENVIRONMENT "${environment}")
 endfunction()
 
 add_packaging_test(install)
@@ -33,8 +33,28 @@ if(TARGET cinnabar_python AND CMAKE_INSTALL_LIBDIR MATCHES "-linux-")    # as De
     set_tests_properties(packaging.deb PROPERTIES RESOURCE_LOCK build_tree)
 endif()
 if(TARGET cinnabar_python)
-    add_packaging_test(pip)
-    set_tests_properties(packaging.pip PROPERTIES COST ${cost_long})
+    foreach(name pip free_threaded)
+        add_packaging_test(${name})
+        set_tests_properties(packaging.${name} PROPERTIES COST ${cost_long})
+    endforeach()
+    add_test(NAME packaging.python_folder COMMAND ${CINNABAR_PYTHON} -B
+             ${CMAKE_CURRENT_SOURCE_DIR}/python_folder_test.py ${CMAKE_BINARY_DIR})
+    set_tests_properties(packaging.python_folder PROPERTIES LABELS packaging TIMEOUT 300
+                         RESOURCE_LOCK build_tree)
+endif()
+if(TARGET cinnabar_python AND TARGET cinnabar_program AND EXISTS /etc/debian_version)
+    foreach(name bundle sdist bare_system)
+        add_packaging_test(${name})
+    endforeach()
+    add_test(NAME packaging.bundle_contents COMMAND ${CINNABAR_PYTHON} -B
+             ${CMAKE_CURRENT_SOURCE_DIR}/bundle_test.py ${CMAKE_BINARY_DIR}
+             ${CMAKE_CURRENT_BINARY_DIR}/bundle)
+    set_tests_properties(packaging.bundle PROPERTIES FIXTURES_SETUP bundled
+                         RESOURCE_LOCK build_tree)
+    set_tests_properties(packaging.bundle_contents PROPERTIES LABELS packaging TIMEOUT 300
+                         FIXTURES_REQUIRED bundled RESOURCE_LOCK build_tree)
+    set_tests_properties(packaging.sdist packaging.bare_system PROPERTIES FIXTURES_REQUIRED bundled
+                         TIMEOUT 3000 COST ${cost_long})
 endif()
 
 add_test(NAME packaging.setup

@@ -108,6 +108,13 @@ class Setup(unittest.TestCase):
         self.assertIn("libgrpc++-dev",
                       self.run_tool(42, "tools/try", "--all", root=True, missing="all")[1])
 
+    def test_only_a_bundle_and_the_tests_need_patchelf(self):
+        for words in ["--bundle"], []:
+            installed = self.run_tool(0, "tools/setup", *words, root=True, missing="patchelf")[1]
+            self.assertEqual(installed, ["patchelf"])
+        self.assertEqual(self.run_tool(42, "tools/try", "--all", root=True, missing="patchelf")[1],
+                         [])
+
     def test_a_user_with_sudo_is_not_told_to_become_root(self):
         said, installed = self.run_tool(0, "tools/setup", root=False, missing="cmake", SUDO="yes")
         self.assertEqual(installed, ["cmake"])
