@@ -1,5 +1,6 @@
 #include "run_workload.hpp"
 
+#include <fcntl.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -16,6 +17,7 @@
 #include "interruption.hpp"
 #include "leftover_processes.hpp"
 #include "observation.hpp"
+#include "os/file.hpp"
 #include "output.hpp"
 #include "preload/recording_file.hpp"
 #include "workload_watcher.hpp"
@@ -34,6 +36,16 @@ Result<std::string> find_preload() {
     }
     return fail(Errc::not_found,
                 "the preload library is not installed: " + (program / PRELOAD_INSTALLED).string());
+}
+
+// LD_PRELOAD cannot hold a space or a colon. Such a path leads through this process's descriptor of
+// the folder instead, where the library also finds those that are installed with it.
+Result<std::string> preloadable(const std::filesystem::path& library) {
+    if (library.native().find_first_of(" :") == std::string::npos) return library.string();
+    static const auto folder = os::File::open(library.parent_path(), O_PATH | O_DIRECTORY);
+    if (!folder) return fail(folder.error());
+    return "/proc/" + std::to_string(::getpid()) + "/fd/" + std::to_string(folder->descriptor()) +
+           "/" + library.filename().string();
 }
 
 void become_recorded(const Recorded& program, const std::string& preload) {
@@ -172,7 +184,7 @@ std::string RunRequest::command_of(const std::string& line, size_t violation) co
 }
 
 Result<std::string> record(const Recorded& program) {
-    const auto preload = find_preload();
+    const auto preload = find_preload().and_then(preloadable);
     if (!preload) return preload;
     Recorded preloaded = program, traced = program;
     preloaded.become = [&] { become_recorded(program, *preload); };
