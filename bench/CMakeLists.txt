@@ -6,9 +6,10 @@ if(CINNABAR_SANITIZE)    # Instrumented code is very slow to optimise.
 endif()
 
 add_library(cinnabar_bench_harness STATIC
-    harness/child.cpp harness/clock.cpp harness/environment.cpp harness/page.cpp harness/place.cpp
-    harness/progress.cpp harness/results_file.cpp harness/run.cpp harness/statistics.cpp
-    harness/stop.cpp harness/storage.cpp harness/table.cpp harness/throughput.cpp)
+    harness/child.cpp harness/clock.cpp harness/environment.cpp harness/layout.cpp harness/page.cpp
+    harness/place.cpp harness/progress.cpp harness/results_file.cpp harness/run.cpp
+    harness/statistics.cpp harness/stop.cpp harness/storage.cpp harness/table.cpp
+    harness/throughput.cpp)
 target_include_directories(cinnabar_bench_harness PUBLIC
     ${CMAKE_CURRENT_SOURCE_DIR} ${cinnabar_SOURCE_DIR}/engine ${CMAKE_CURRENT_BINARY_DIR}/generated)
 target_compile_definitions(cinnabar_bench_harness PRIVATE

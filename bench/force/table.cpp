@@ -8,6 +8,8 @@ namespace cinnabar::bench {
 
 namespace {
 
+constexpr int kEngineColumns = 24;  // The name of an engine is followed by at least two spaces.
+
 using Lines = std::vector<std::vector<std::string>>;
 
 // Returns the measured cells that differ from `around` only in `axis`, in ascending order. Of more
@@ -55,11 +57,14 @@ bool is_only_in_details(const ForceBenchReport& report, const EngineInfo& engine
            report.find(name.substr(0, name.rfind('_')), cell) != nullptr;
 }
 
+// The engines on the disk have a table of their own, since their names leave no room for ratios.
 std::string times_by_size(const ForceBenchReport& report, std::span<const Cell> cells,
                           bool is_summary = false) {
     const bool has_ratios = report.environment.has_direct_stores();
-    Lines lines = {{""}};
-    for (const Cell& cell : cells) lines[0].push_back(size_text(cell.record_bytes));
+    std::array<Lines, 2> tables = {Lines{{has_ratios ? "(times floor)" : ""}},
+                                   Lines{{"on the disk"}}};
+    for (Lines& lines : tables)
+        for (const Cell& cell : cells) lines[0].push_back(size_text(cell.record_bytes));
     for (const EngineInfo& engine : engines()) {
         if (is_summary && is_only_in_details(report, engine, cells[0])) continue;
         const auto time_of = [&](const Row& row) {
@@ -68,10 +73,10 @@ std::string times_by_size(const ForceBenchReport& report, std::span<const Cell> 
             return duration_text(row.record_ns_mean) +
                    (has_ratio ? " (" + factor_text(row.ratio_to_floor->median) + ")" : "");
         };
-        add_engine(report, engine, cells, time_of, lines);
+        add_engine(report, engine, cells, time_of, tables.at(engine.on_disk ? 1 : 0));
     }
-    return std::string("\nTime per record") + (has_ratios ? " (times the floor)" : "") + ": " +
-           group_text(cells[0]) + "\n" + aligned(lines);
+    return "\nTime per record: " + group_text(cells[0]) + "\n" + aligned(tables[0]) +
+           (tables[1].size() > 1 ? "\n" : "") + aligned(tables[1]);
 }
 
 // Shows the engines that ran with the most threads: those on the disk, or else the others.
@@ -126,7 +131,7 @@ std::string details_of(const ForceBenchReport& report, const Cell& cell) {
 }
 
 std::string group_in_detail(const ForceBenchReport& report, Cell group) {
-    constexpr size_t kSizesAcross = 5;
+    constexpr size_t kSizesAcross = 4;
     const std::vector<Cell> cells = cells_along(report, group, &Cell::record_bytes);
     std::string text = "\n== " + group_text(group) + "\n";
     for (size_t i = 0; cells.size() > 1 && i < cells.size(); i += kSizesAcross)
@@ -172,7 +177,7 @@ std::string method_of(const ForceBenchReport& report) {
             "those with each other, or use --directory /dev/shm.\n";
     if (is_memory(e.medium.file_system))
         text += "msync has nothing to write in memory: its row shows only the system call.\n";
-    return wrapped(text);
+    return text;
 }
 
 }  // namespace
@@ -181,36 +186,35 @@ std::string engine_lines(const ForceBenchReport* report) {
     std::string lines;
     for (const EngineInfo& engine : engines())
         if (report == nullptr || std::ranges::count(report->rows, engine.name, &Row::engine) != 0)
-            lines += formatted("  %-21s %s\n", engine.name, engine.what);
+            lines += formatted("  %-*s%s\n", kEngineColumns - 2, engine.name, engine.what);
     return lines;
 }
 
 std::string summary_of(const ForceBenchReport& report) {
     std::string text;
-    for (const std::string& label : medium_labels(report)) text += wrapped(label);
+    for (const std::string& label : medium_labels(report)) text += label + "\n";
     if (const Cell cell = headline_cell(report); !report.rows.empty())
-        text += times_by_size(
-                    report, cells_along(report, cell, &Cell::record_bytes, 5, {0, 64, 1024, 4096}),
-                    true) +
-                rates_by_threads(report, cell);
+        text +=
+            times_by_size(report, cells_along(report, cell, &Cell::record_bytes, 4, {0, 64, 4096}),
+                          true) +
+            rates_by_threads(report, cell);
     text += "\n";
-    for (const std::string& sentence : findings(report)) text += wrapped(sentence);
-    return text +
-           "The floor is a bare copy and a fence. --help describes the engines; --verbose shows "
-           "all results.\n" +
-           wrapped(caveats(report));
+    for (const std::string& sentence : findings(report)) text += sentence + "\n";
+    return wrapped(text + "The floor is a bare copy and a fence. See also --help and --verbose.\n" +
+                   caveats(report));
 }
 
 std::string details_of(const ForceBenchReport& report) {
     std::string text;
-    for (const std::string& label : medium_labels(report)) text += wrapped(label);
+    for (const std::string& label : medium_labels(report)) text += label + "\n";
     std::vector<Cell> groups;
     for (const Row& row : report.rows)
         if (std::ranges::none_of(groups,
                                  [&](const Cell& group) { return same_group(group, row.cell); }))
             text += group_in_detail(report, groups.emplace_back(row.cell));
-    return text + method_of(report) + engine_lines(&report) + advice_on_stores(report) +
-           caveats(report);
+    return wrapped(text + method_of(report)) +
+           wrapped(engine_lines(&report), kScreenColumns, kEngineColumns) +
+           wrapped(advice_on_stores(report) + caveats(report));
 }
 
 }  // namespace cinnabar::bench

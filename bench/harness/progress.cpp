@@ -18,7 +18,7 @@ TerminalProgress::~TerminalProgress() {
 }
 
 void TerminalProgress::begins(std::string_view plan) {
-    std::fputs(("cinnabar: " + std::string(plan) + "\n").c_str(), out_);
+    std::fputs(wrapped("cinnabar: " + std::string(plan), columns_of(::fileno(out_))).c_str(), out_);
     std::fflush(out_);
 }
 
@@ -34,7 +34,9 @@ void TerminalProgress::by_now(std::string_view what) {
 void TerminalProgress::show(const std::string& on_terminal, const std::string& elsewhere,
                             std::string_view what) {
     if (is_terminal_) {
-        std::fputs(("\r\033[K" + on_terminal).append(what).c_str(), out_);
+        // A line that the terminal breaks could not be overwritten.
+        const std::string line = on_terminal + std::string(what);
+        std::fputs(("\r\033[K" + line.substr(0, columns_of(::fileno(out_)) - 1)).c_str(), out_);
         std::fflush(out_);
     } else if (Clock::monotonic_ns() - shown_ns_ >= apart_ns_) {
         shown_ns_ = Clock::monotonic_ns();

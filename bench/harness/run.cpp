@@ -53,10 +53,10 @@ Report Run::report(Json json, const std::string& text, std::string failure) {
     json["environment"].update(to_json(environment_));
     json["noise"] = noise_.spread();
     std::string heading;
-    for (const std::string& label : labels_of(environment_)) heading += wrapped(label);
+    for (const std::string& label : labels_of(environment_)) heading += label + "\n";
     if (const auto warning = noise_warning(noise_.spread(), "the rounds'"))
         heading += *warning + "\n";
-    return {std::move(json), heading + "\n" + text, std::move(failure)};
+    return {std::move(json), wrapped(heading + "\n" + text), std::move(failure)};
 }
 
 }  // namespace cinnabar::bench

@@ -101,7 +101,8 @@ class Run {
     Samples interleave(const std::string& what, const std::vector<Case>& cases,
                        const Rounds& rounds);
 
-    // Adds the schema, the environment and the noise to the JSON, and what they say to the text.
+    // Adds the schema, the environment and the noise to the JSON, and what they say to the text,
+    // which it fits to 80 columns.
     Report report(Json json, const std::string& text, std::string failure = {});
 
   private:

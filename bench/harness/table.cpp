@@ -1,11 +1,8 @@
 #include "harness/table.hpp"
 
-#include <algorithm>
-#include <cctype>
 #include <cmath>
 #include <cstdarg>
 #include <cstdio>
-#include <sstream>
 
 namespace cinnabar::bench {
 
@@ -36,22 +33,6 @@ std::string factor_text(double ratio) {
 
 std::string counted(uint64_t count, const std::string& noun) {
     return std::to_string(count) + " " + noun + (count == 1 ? "" : "s");
-}
-
-std::string wrapped(const std::string& text) {
-    constexpr size_t kColumns = 100;
-    std::istringstream lines(text);
-    std::string all;
-    for (std::string line; std::getline(lines, line); all += line + "\n") {
-        while (line.size() > kColumns) {
-            size_t space = line.rfind(' ', kColumns);
-            if (space == std::string::npos || space < 2) space = line.find(' ', kColumns);
-            if (space == std::string::npos) break;
-            all += line.substr(0, space) + "\n";
-            line.replace(0, space + 1, "  ");
-        }
-    }
-    return all;
 }
 
 std::string json_text(const Json& json) {
@@ -92,23 +73,6 @@ std::string listing(const Json& object, const std::vector<Column>& keys) {
     std::vector<std::vector<std::string>> lines = {{"figure", "median (quartiles)"}};
     for (const Column& key : keys) lines.push_back({key.heading, as_spread(object.at(key.key))});
     return aligned(lines);
-}
-
-std::string aligned(const std::vector<std::vector<std::string>>& lines) {
-    if (lines.size() < 2) return "";
-    std::vector<size_t> widths(lines[0].size());
-    for (const auto& cells : lines)
-        for (size_t i = 0; i < widths.size(); ++i) widths[i] = std::max(widths[i], cells[i].size());
-    std::string text;
-    for (const auto& cells : lines) {
-        for (size_t i = 0; i < widths.size(); ++i) {
-            const std::string padding(widths[i] - cells[i].size(), ' ');
-            const bool is_word = std::isalpha(static_cast<unsigned char>(lines[1][i][0])) != 0;
-            text += (is_word ? cells[i] + padding : padding + cells[i]) + "  ";
-        }
-        text.erase(text.find_last_not_of(' ') + 1).push_back('\n');
-    }
-    return text;
 }
 
 }  // namespace cinnabar::bench

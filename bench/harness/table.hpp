@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "harness/layout.hpp"
 #include "harness/statistics.hpp"
 
 namespace cinnabar::bench {
@@ -15,8 +16,6 @@ std::string duration_text(double ns);
 std::string factor_text(double ratio);
 // "1 core", "2 cores".
 std::string counted(uint64_t count, const std::string& noun);
-// Breaks each line at spaces, so that it fits 100 columns. A longer word stays whole.
-std::string wrapped(const std::string& text);
 
 // An indented document. Bytes of a path that are not UTF-8 are replaced.
 std::string json_text(const Json& json);
@@ -36,7 +35,5 @@ struct Column {
 std::string table(const Json& rows, const std::vector<Column>& columns);
 // Has a line for each of these keys of an object, with its heading and its quartiles.
 std::string listing(const Json& object, const std::vector<Column>& keys);
-// The first line has the headings. A column is aligned left if its first value is a word.
-std::string aligned(const std::vector<std::vector<std::string>>& lines);
 
 }  // namespace cinnabar::bench

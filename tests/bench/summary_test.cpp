@@ -40,7 +40,9 @@ ForceBenchReport planned_report(const ForceBenchOptions& options, unsigned cores
     return report;
 }
 
-void expect_part(const std::string& text, const std::string& part) {
+// A sentence may continue in an indented line.
+void expect_part(std::string text, const std::string& part) {
+    for (size_t at = 0; (at = text.find("\n  ", at)) != text.npos;) text.replace(at, 3, " ");
     EXPECT_NE(text.find(part), std::string::npos) << part << " is not in\n" << text;
 }
 
@@ -52,11 +54,16 @@ TEST(Summary, FitsOneScreen) {
     for (const ForceBenchOptions& options : {ForceBenchOptions{}, quick, asked}) {
         for (const unsigned cores : {1u, 2u, 64u}) {
             const std::string text = summary_of(planned_report(options, cores));
-            EXPECT_LE(std::ranges::count(text, '\n'), 42) << text;
+            EXPECT_LE(std::ranges::count(text, '\n'), 48) << text;
             std::istringstream lines(text);
-            for (std::string line; std::getline(lines, line);) EXPECT_LE(line.size(), 100u) << line;
+            for (std::string line; std::getline(lines, line);) EXPECT_LE(line.size(), 80u) << line;
         }
     }
+}
+
+TEST(Summary, TheDetailsFitEightyColumns) {
+    std::istringstream lines(details_of(planned_report({})));
+    for (std::string line; std::getline(lines, line);) EXPECT_LE(line.size(), 80u) << line;
 }
 
 TEST(Summary, ComputesItsSentencesFromTheRows) {

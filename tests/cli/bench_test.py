@@ -91,8 +91,8 @@ class BenchTest(ProgramTest):
         summary = self.ok(*FORCE, "--only", "cinnabar")
         self.assertIn(b"\nchecksum path: ", summary)
         self.assertIn(b"a forced record of 256 B takes ", summary)
-        self.assertNotIn(b"force p50", summary)
-        self.assertIn(b"force p50", self.ok(*FORCE, "--only", "cinnabar", "--verbose"))
+        self.assertNotIn(b"p99.99", summary)
+        self.assertIn(b"p99.99", self.ok(*FORCE, "--only", "cinnabar", "--verbose"))
 
     def test_numbers_that_cannot_be(self):
         for bench in ("force", "recovery", "commit"):
@@ -191,7 +191,8 @@ class BenchUnderLoad(ProgramTest):
     def test_concurrent_clients(self):
         path = os.path.join(self.folder, "results")
         table = self.ok(*self.WORDS, "--clients", 4, "--directory", self.folder, "--json", path)
-        self.assertRegex(table.decode(), r"(?m)^ +4 +2 +reply +log .* 4.00 +3.00$")
+        self.assertRegex(table.decode(), r"(?m)^ +4 +2 +reply .* 3.00$")
+        self.assertLessEqual(max(map(len, table.splitlines())), 80, table.decode())
         self.assertEqual(os.listdir(self.folder), ["results"])
         with open(path, encoding="utf-8") as file:
             report = json.load(file)

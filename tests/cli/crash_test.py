@@ -322,8 +322,9 @@ class CrashLog(ProgramTest):
     def test_the_recorded_kill_matrix_is_of_these_mutants(self):
         """Each has its row; the scenario that must notice it does there, and no defect is none."""
         document, table, rows = self.recorded_matrix()
-        told = re.findall(r"^  (\w+) +(\S.*)$", self.ok("crash", "log", "--help").decode()
-                          .split("Scenarios:\n")[1].split("\n\n")[0], re.MULTILINE)
+        told = [(block["term"], block["text"])
+                for block in self.ok_json("help", "crash", "log")["blocks"]
+                if block["term"][:1].isalpha()]
         self.assertEqual([row[1:] for row in table], told)
         letters = [row[0] for row in table]
         letter_of = {name: letter for letter, name, _ in table}

@@ -1,11 +1,17 @@
 """Every verb: its JSON, what is on which stream, and that the reading verbs change nothing."""
+import contextlib
 import ctypes
 import errno
+import gzip
 import json
 import os
+import pathlib
+import pty
 import signal
 import struct
 import subprocess
+import sys
+import termios
 import time
 import unittest
 
@@ -229,7 +235,7 @@ class Verbs(ProgramTest):
         self.assertIn(b"--length-prefixed", self.ok("append", "--help"))
         self.assertRegex(b" ".join(self.ok("stream", "add", "--help").split()),
                          rb"reservations.* The command line writes none")
-        self.assertIn(b"cinnabar check", self.ok("info", "--help"))
+        self.assertIn(b"cinnabar check", b" ".join(self.ok("info", "--help").split()))
         self.assertRegex(self.ok("--version"), rb"^cinnabar \d+\.\d+\.\d+\n$")
 
     def test_names_that_are_not_there_or_are_already(self):
@@ -307,6 +313,90 @@ class Verbs(ProgramTest):
                     self.assertEqual(process.returncode, IO, talk)
                     self.assertIn(f"stopped by signal {number.value}".encode(), talk)
                     self.assertEqual(os.listdir(self.folder), [])
+
+
+class Help(ProgramTest):
+    PACKAGE = pathlib.Path(__file__).parents[2] / "tools" / "package"
+
+    def verbs(self, *words):
+        """Yields the words of this verb and of all below it, with their descriptions."""
+        verb = self.ok_json("help", *words)
+        yield words, verb
+        for below in verb["verbs"]:
+            if below not in ("serve", "txn") or os.path.exists(PROGRAM + "-node"):
+                yield from self.verbs(*words, below)
+
+    def test_every_help_fits_eighty_columns_and_loses_no_word(self):
+        for words, verb in self.verbs():
+            with self.subTest(words):
+                text = self.ok(*words, "--help").decode()
+                self.assertEqual(self.ok("help", *words).decode(), text)
+                self.assertLessEqual(max(map(len, text.splitlines())), 80)
+                self.assertEqual(verb["command"].split(), ["cinnabar", *words])
+                for block in verb["blocks"]:
+                    self.assertIn(" ".join(f"{block['term']} {block['text']}".split()),
+                                  " ".join(text.split()))
+
+    def test_the_help_keeps_its_tables_lists_and_examples(self):
+        self.assertRegex(self.ok("bench", "help", "force").decode(),
+                         r"\n  floor +the hardware .*\n {24}\w.*\n  cinnabar +this log")
+        text = self.ok("crash", "help", "run").decode()
+        for part in ("\n  0      The image", "\n- It is dynamically", "images \\\n      --recover"):
+            self.assertIn(part, text)
+        self.assertRegex(text, r"\n  --image-dir DIR +Directory[^(]*\(required\)")
+        self.assertRegex(text, r"\(needs\s+--dir;\s+not\s+with\s+--fail,\s+--printed-only\)")
+
+    def test_a_mistyped_word_gets_a_suggestion(self):
+        for typed, meant in (("craete", "cinnabar create"), ("INFO", "cinnabar info"),
+                             ("benchmark", "cinnabar bench"), ("import", "cinnabar import-pmemlog"),
+                             ("compare a b", "cinnabar bench compare"),
+                             ("help bench devcie", "cinnabar bench device"),
+                             ("crash rnu", "cinnabar crash run"), ("version", "cinnabar --version"),
+                             ("--verison", "--version"), ("create p --sise=1M", "--size")):
+            with self.subTest(typed):
+                said = self.expect(USAGE, *typed.split(), cwd=self.folder).stderr.decode()
+                self.assertIn(f"(did you mean '{meant}'?)", said)
+        for typed in "frob", "x", "info p --nonsense":
+            self.assertNotIn(b"did you mean", self.expect(USAGE, *typed.split()).stderr)
+
+    def test_the_manual_has_a_page_for_every_verb(self):
+        subprocess.run([sys.executable, "-B", self.PACKAGE / "manual.py", os.path.dirname(PROGRAM),
+                        self.folder], check=True)
+        for words, verb in self.verbs():
+            path = pathlib.Path(self.folder, "-".join(["cinnabar", *words]) + ".1.gz")
+            page = gzip.decompress(path.read_bytes()).decode()
+            rows = [block for block in verb["blocks"] if block["kind"] == "row"]
+            self.assertEqual(page.count("\n.TP\n"), len(rows), words)
+
+    def test_bash_completes_and_runs_nothing(self):
+        script = 'source "$0"; COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); ' \
+                 '_cinnabar "$1" "${@: -1}" "${@: -2:1}"; echo "${COMPREPLY[*]}"'
+        for line, words in (("cre", "create"), ("crash ", "log run"), ("help bench dev", "device"),
+                            ("create a.pool --s", "--size --segment-size"), ("create a.pool ", ""),
+                            ("append --force ", "every end"), ("crash run --model ", "posix ext4"),
+                            ("bench force --segments ", "warm recycled"),
+                            ("create a.pool --size ", ""), ("atomic . -- touch file --d", "")):
+            done = subprocess.run(["bash", "-c", script, self.PACKAGE / "completion.bash", PROGRAM,
+                                   *line.split(" ")], capture_output=True, cwd=self.folder)
+            self.assertEqual((done.stdout.decode(), done.stderr), (words + "\n", b""), line)
+        self.assertEqual(os.listdir(self.folder), [])
+
+    def test_a_terminal_of_eighty_columns_gets_no_longer_line(self):
+        self.create()
+        for words in (["frob"], ["create", self.pool + "2", "--size", "16M"], ["info", self.pool],
+                      ["crash", "log", "--scenario", "closing", "--images", "1"],
+                      ["simulate", "scale", "--nodes", "4", "--transactions", "20"]):
+            ours, theirs = pty.openpty()
+            termios.tcsetwinsize(theirs, (24, 80))
+            said = b""
+            with subprocess.Popen([PROGRAM, *words], stdout=theirs, stderr=theirs) as running:
+                os.close(theirs)
+                with contextlib.suppress(OSError):  # The program has closed the terminal.
+                    while part := os.read(ours, 4096):
+                        said += part
+            os.close(ours)
+            self.assertEqual(running.returncode, USAGE if words == ["frob"] else OK, said)
+            self.assertLessEqual(max(map(len, said.replace(b"\033[K", b"").splitlines())), 80, said)
 
 
 def refuse_membarrier_and_wipe_on_fork():

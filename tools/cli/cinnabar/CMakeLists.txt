@@ -8,22 +8,22 @@ add_library(cinnabar_tool STATIC
     verb_stream.cpp verb_truncate.cpp verb_atomic.cpp private_view.cpp view_changes.cpp
     folder_copy.cpp leftover_processes.cpp view_limits.cpp verb_export.cpp upper_layer.cpp
     view_choice.cpp jobs.cpp archive_state.cpp times.cpp verb_backup.cpp raft_output.cpp
-    program.cpp
-    $<$<TARGET_EXISTS:cinnabar_bench_force>:results.cpp>
-    $<$<TARGET_EXISTS:cinnabar_bench_force>:verb_bench.cpp>)
+    program.cpp results.cpp verb_bench.cpp help.cpp suggestion.cpp)
+# It parses and prints, and the libraries do the work. So it compiles in two thirds of the time.
+if(NOT CINNABAR_SANITIZE)
+    target_compile_options(cinnabar_tool PRIVATE $<$<CONFIG:Release,RelWithDebInfo>:-O1>)
+endif()
 if(CINNABAR_PROGRAM_ALONE)    # Outside the job pool of tools/try, this longest unit starts first.
     set_property(TARGET cinnabar_tool PROPERTY JOB_POOL_COMPILE)
 endif()
 target_include_directories(cinnabar_tool PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}
                                          PRIVATE ${cinnabar_SOURCE_DIR}/engine)
-target_compile_definitions(cinnabar_tool PUBLIC
-    CINNABAR_TOOL_BENCH=$<TARGET_EXISTS:cinnabar_bench_force>
-    CINNABAR_TOOL_VERSION="${PROJECT_VERSION}")
+target_compile_definitions(cinnabar_tool PUBLIC CINNABAR_TOOL_VERSION="${PROJECT_VERSION}")
 target_link_libraries(cinnabar_tool
     PUBLIC cinnabar::cinnabar cinnabar::backup CLI11::CLI11 nlohmann_json::nlohmann_json
-           $<$<TARGET_EXISTS:cinnabar_bench_force>:cinnabar_bench_force>
+           cinnabar_bench_force
     PRIVATE cinnabar_byte_log cinnabar_wal_pool cinnabar_flags PkgConfig::TBB
-            $<$<TARGET_EXISTS:cinnabar_bench_memory>:cinnabar_bench_memory>)
+            cinnabar_bench_memory)
 
 add_executable(cinnabar_program main.cpp)
 set_target_properties(cinnabar_program PROPERTIES OUTPUT_NAME cinnabar)

@@ -7,8 +7,10 @@
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
+#include <sstream>
 
 #include "base/escape.hpp"
+#include "harness/layout.hpp"
 #include "pool/pmemobj/probe.hpp"
 
 namespace cinnabar::tool {
@@ -128,8 +130,22 @@ void put(std::string_view bytes) {
 }
 
 void put_line(std::string_view text) {
-    put(inert(text));
-    put("\n");
+    put_report(inert(text) + "\n");
+}
+
+size_t output_columns() {
+    static const size_t columns = bench::columns_of(STDOUT_FILENO);
+    return columns;
+}
+
+void put_report(const std::string& lines) {
+    if (output_columns() == SIZE_MAX) return put(lines);
+    std::istringstream all(lines);
+    for (std::string line; std::getline(all, line);) {
+        const bool has_command =
+            line.find("cinnabar ") != line.npos || line.find(" --") != line.npos;
+        put(has_command ? line + "\n" : bench::wrapped(line + "\n", output_columns()));
+    }
 }
 
 void put_json(const Json& json) {
@@ -155,7 +171,8 @@ bool is_output_closed() {
 
 void say(std::string_view text) {
     (void)flush_output();  // or it would stand amidst that, where both go to one file
-    std::fprintf(stderr, "cinnabar: %s\n", inert(text).c_str());
+    std::fputs(bench::wrapped("cinnabar: " + inert(text), bench::columns_of(STDERR_FILENO)).c_str(),
+               stderr);
 }
 
 ExitCode end_with(const Error& error, bool json, Json out) {

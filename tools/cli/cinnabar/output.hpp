@@ -41,7 +41,12 @@ std::string line_of(const Json& json);
 
 // Writes to stdout, buffered. A verb ends with finish_output, which says whether all arrived.
 void put(std::string_view bytes);
+// On a terminal these two break the lines between words, except those with a command, which must
+// survive being copied. A file or a pipe gets all lines whole.
 void put_line(std::string_view text);
+void put_report(const std::string& lines);
+// It is SIZE_MAX unless stdout is a terminal.
+size_t output_columns();
 void put_json(const Json& json);  // one line
 // Errors: io (the reader is gone, the disk is full).
 Result<void> flush_output();
@@ -50,7 +55,7 @@ bool has_output_failed();
 // Whether stdout is a pipe or a socket that its reader has closed.
 bool is_output_closed();
 
-// One line on stderr.
+// One line on stderr, which is broken between words on a terminal.
 void say(std::string_view text);
 
 // Says the error, on stdout too under --json, and gives the program's exit code. `out` is the

@@ -5,13 +5,10 @@
 #include <set>
 
 #include "cinnabar/bus_error.hpp"
-#include "usage.hpp"
-#include "verbs.hpp"
-
-#if CINNABAR_TOOL_BENCH
 #include "force/force_bench.hpp"
 #include "recovery/recovery_bench.hpp"
-#endif
+#include "usage.hpp"
+#include "verbs.hpp"
 
 namespace cinnabar::tool {
 namespace {
@@ -19,7 +16,7 @@ namespace {
 constexpr const char* kProgramFooter =
     "Exit codes: 0 success; 1 usage error; 2 not found, or I/O error; 3 corruption found;\n"
     "4 salvaged with gaps; 5 pool locked by another process; 6 unsupported format version;\n"
-    "7 refused, for example because the log is full; 8 violation found.\n"
+    "7 refused, for example because the log is full; 8 violation found.\n\n"
     "A SIZE is a whole number of bytes, optionally followed by K, M, G or T and B or iB. Units "
     "are\n"
     "powers of two: 64K = 64KiB = 65536.\n";
@@ -34,10 +31,18 @@ void group_by_job(CLI::App& program) {
          {"copy", "backup", "restore", "salvage", "import-pmemlog", "export-rocksdb",
           "accept-shutdown"}},
         {"Run transactions", {"atomic", "serve", "txn"}},
-        {"Measure and test", {"bench", "crash", "simulate"}}};
+        {"Measure and test", {"bench", "crash", "simulate"}},
+        {"Look up a verb", {"help"}}};
     for (CLI::App* verb : program.get_subcommands({}))
         for (const auto& [job, verbs] : jobs)
             if (verbs.contains(verb->get_name())) verb->group(job);
+}
+
+// It is declared only to be described, since run_program() turns it into an option.
+void add_help(CLI::App& program) {
+    auto* app = program.add_subcommand("help", "Describe a verb, as its option --help does");
+    app->add_option("verb")->description("For example: stream add")->expected(0, -1);
+    app->add_flag("--json")->description("Write the description as JSON");
 }
 
 int parse_and_run(int argc, char** argv) {
@@ -53,10 +58,9 @@ int parse_and_run(int argc, char** argv) {
           add_restore, add_salvage, add_import, add_export, add_accept_shutdown})
         add(program, chosen);
     add_atomic(program, chosen, argc, argv);
-#if CINNABAR_TOOL_BENCH
     add_bench(program, chosen);
-#endif
     add_programs(program);
+    add_help(program);
     group_by_job(program);
     return run_verb(program, chosen, argc, argv);
 }
@@ -68,12 +72,14 @@ int run_program(int argc, char** argv) {
     (void)end_on_bus_error(static_cast<int>(ExitCode::corrupt));
     // A file over the limit of its size is then an error with a sentence, not the end.
     std::signal(SIGXFSZ, SIG_IGN);
-#if CINNABAR_TOOL_BENCH
     if (argc > 1 && std::string_view(argv[1]) == bench::kWorkerVerb)
         return bench::bench_worker_main(argc, argv);
     if (argc > 1 && std::string_view(argv[1]) == bench::kRecoveryWriterVerb)
         return bench::recovery_writer_main(argc, argv);
-#endif
+    // The verb comes first, so that the program that has it describes it.
+    const bool is_about_help = argc > 2 && std::string_view(argv[2]).starts_with("--help");
+    if (argc > 1 && std::string_view(argv[1]) == "help" && !is_about_help)
+        turn_help_into_option(argc, argv, 1);
     if (argc > 1 && is_program(argc, argv)) return static_cast<int>(become_program(argc, argv));
     return parse_and_run(argc, argv);
 }

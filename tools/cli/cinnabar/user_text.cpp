@@ -1,5 +1,7 @@
 #include "user_text.hpp"
 
+#include <cctype>
+
 namespace cinnabar::tool {
 
 std::string trimmed(std::string_view text) {
@@ -11,6 +13,11 @@ std::string trimmed(std::string_view text) {
         }
     }
     return std::string(text);
+}
+
+std::string upper_case(std::string text) {
+    for (char& c : text) c = static_cast<char>(std::toupper(static_cast<unsigned char>(c)));
+    return text;
 }
 
 }  // namespace cinnabar::tool

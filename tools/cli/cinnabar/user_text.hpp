@@ -8,5 +8,6 @@ namespace cinnabar::tool {
 
 // Removes the white space, including no-break spaces, that comes with a pasted value.
 std::string trimmed(std::string_view text);
+std::string upper_case(std::string text);
 
 }  // namespace cinnabar::tool

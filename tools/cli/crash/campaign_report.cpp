@@ -125,13 +125,16 @@ Json mutant_json(const CampaignRun& run) {
             {"what", run.noticed() ? Json(run.outcome.wrong) : Json()}};
 }
 
-std::string table_line(const CampaignRun& run) {
+// These are the widths of the whole table, and of the names of the scenarios in it.
+constexpr size_t kTableColumns = 92;
+constexpr int kNameColumns = 26;
+
+std::string table_line(const CampaignRun& run, const std::string& name, int name_columns) {
     const sim::Explored& explored = run.outcome.explored;
-    return formatted("%-26s %-18s %7s %11s %8.1f %8.1f %8s\n",
-                     std::string(run.tried.scenario->name).c_str(), kind_of(run).c_str(),
-                     grouped(explored.crash_points).c_str(), grouped(explored.images).c_str(),
-                     explored.states_log10, explored.not_tried_log10(),
-                     grouped(run.outcome.appends).c_str());
+    return formatted("%-*s %-18s %7s %11s %8.1f %8.1f %8s\n", name_columns, name.c_str(),
+                     kind_of(run).c_str(), grouped(explored.crash_points).c_str(),
+                     grouped(explored.images).c_str(), explored.states_log10,
+                     explored.not_tried_log10(), grouped(run.outcome.appends).c_str());
 }
 
 std::string again(const CampaignReport& report, const CampaignRun& run) {
@@ -274,14 +277,19 @@ std::string rate_text(const Sum& sum) {
     return grouped(static_cast<uint64_t>(sum.images_per_s())) + " images per second and core; ";
 }
 
-std::string text_of(const CampaignReport& report) {
-    std::string text = formatted("%-26s %-18s %7s %11s %8s %8s %8s\n", "scenario", "domain",
-                                 "crashes", "images", "all 10^", "left 10^", "appends");
+std::string text_of(const CampaignReport& report, size_t columns) {
+    const bool is_narrow = columns < kTableColumns;
+    const int name_columns = is_narrow ? 8 : kNameColumns;
+    std::string_view named;
+    std::string text = formatted("%-*s %-18s %7s %11s %8s %8s %8s\n", name_columns, "scenario",
+                                 "domain", "crashes", "images", "all 10^", "left 10^", "appends");
     Sum all;
     for (const CampaignRun& run : report.runs) {
         if (run.is_mutant()) continue;
         all.add(run);
-        text += table_line(run);
+        const std::string_view name = run.tried.scenario->name;
+        if (is_narrow && std::exchange(named, name) != name) text.append(name).append("\n");
+        text += table_line(run, std::string(is_narrow ? "" : name), name_columns);
     }
     if (all.explored.crash_points == 0) text.clear();
     for (const CampaignRun& run : report.runs)

@@ -29,8 +29,9 @@ std::string command_of(const CampaignReport& report, const trials::CampaignRun& 
 
 Json json_of(const CampaignReport& report);
 
-// The table, a sentence for each violation, and what it comes to.
-std::string text_of(const CampaignReport& report);
+// The table, a sentence for each violation, and what it comes to. With few columns, the name of a
+// scenario has a line of its own.
+std::string text_of(const CampaignReport& report, size_t columns);
 
 // A row for each mutant, with the letter of each scenario that noticed it.
 std::string matrix_of(const CampaignReport& report);

@@ -45,9 +45,7 @@ std::string names_of(const All& all) {
 std::string scenario_lines() {
     std::string lines = "Scenarios:\n";
     for (const trials::Scenario& scenario : trials::scenarios())
-        lines += "  " + std::string(scenario.name) +
-                 std::string(28 - std::min(scenario.name.size(), size_t{27}), ' ') +
-                 std::string(scenario.what) + "\n";
+        lines.append("  ").append(scenario.name).append("  ").append(scenario.what).append("\n");
     return lines;
 }
 
@@ -125,7 +123,7 @@ ExitCode deliver(const LogVerb& verb, const CampaignReport& report) {
                                "' has no run in the domain of mutant '" + verb.broken + "'",
                            json);
     if (!json && verb.matrix) put(matrix_of(report));
-    if (!json) put(text_of(report));
+    if (!json) put_report(text_of(report, output_columns()));
     const ExitCode code = write_results(bench::json_text(json_of(report)), verb.json_file);
     if (code != ExitCode::ok) return code;
     if (!report.interruption.empty()) say(report.interruption + ": the results are incomplete");

@@ -94,7 +94,7 @@ bool is_misuse_alone(const crash::Report& report) {
 ExitCode deliver(const RunRequest& verb, const crash::Report& report) {
     const std::string& wrong = report.workload_end;
     const crash::Report shown = with_commands(verb, report);
-    if (verb.json_file != "-") put(inert(shown.text(), LineBreaks::kept));
+    if (verb.json_file != "-") put_report(inert(shown.text(), LineBreaks::kept));
     if (const ExitCode code = write_results(report.json(), verb.json_file); code != ExitCode::ok)
         return code;
     if (const ExitCode code = write_results(shown.junit(), verb.junit_file); code != ExitCode::ok)
@@ -160,8 +160,10 @@ ExitCode crash_run(const RunRequest& verb) {
 // Behind the options, in --help.
 constexpr const char* kMore =
     "Examples:\n"
-    "  cinnabar crash run --dir db --image-dir images --recover-cmd ./check -- ./writer db\n"
-    "  cinnabar crash run --file pool --image-dir images --recover-cmd ./check -- ./writer pool\n\n"
+    "  cinnabar crash run --dir db --image-dir images \\\n"
+    "      --recover-cmd ./check -- ./writer db\n"
+    "  cinnabar crash run --file pool --image-dir images \\\n"
+    "      --recover-cmd ./check -- ./writer pool\n\n"
     "How it works:\n"
     "--dir traces the system calls of any program that writes files. --file follows one mapped\n"
     "file down to its cache lines, for persistent memory. There is a crash point before each\n"
@@ -170,7 +172,7 @@ constexpr const char* kMore =
     "copies of the directory or file as a power failure could leave it. For each image it runs\n"
     "'CMD IMAGE' in a shell, with the workload's output so far on standard input. Whatever the\n"
     "workload has printed counts as acknowledged, so it must not buffer its output (fflush;\n"
-    "python3 -u).\n"
+    "python3 -u).\n\n"
     "This command exits with 8 if it finds a violation, and with 1 if the workload does something\n"
     "that is not modelled, which the report calls misuse.\n\n"
     "Exit codes of CMD:\n"
@@ -191,7 +193,7 @@ constexpr const char* kMore =
     "  the workload flushes with libpmem, and of sectors otherwise.\n"
     "- It is dynamically linked, and ends by calling exit.\n"
     "- Only one of its programs maps the file. A second one is an error.\n"
-    "If CMD writes to the image and flushes it, it is crash-tested too.\n"
+    "If CMD writes to the image and flushes it, it is crash-tested too.\n\n"
     "The workload is recorded until all of its processes have exited, and is then searched. If it\n"
     "dies, calls _exit or times out, what it did until then is searched. A signal during the\n"
     "search reports the results so far. Fixes are tried on the recording.\n\n"

@@ -214,7 +214,7 @@ ExitCode simulate_commit(const CommitVerb& verb) {
         return end_with(report.wrong ? ExitCode::violation : ExitCode::ok, false);
     }
     const Results results = run(verb);
-    if (!json) put(text_of(verb, results));
+    if (!json) put_report(text_of(verb, results));
     const ExitCode code = write_results(json_of(verb, results).dump(1) + "\n", verb.json_file);
     if (code != ExitCode::ok) return code;
     const bool is_clean = failures_of(results).empty() && missing_of(verb, results).empty();

@@ -1,7 +1,6 @@
 // cinnabar simulate scale: the latency and throughput of the commit protocol in virtual time, for
 // every combination of the given values.
 #include <charconv>
-#include <cstdio>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -10,6 +9,7 @@
 #include <vector>
 
 #include "harness/progress.hpp"
+#include "harness/table.hpp"
 #include "jobs.hpp"
 #include "option_checks.hpp"
 #include "output.hpp"
@@ -139,30 +139,35 @@ const char* decisions_word(const ScaleOptions& row) {
 }
 
 std::string scale_heading(const ScaleOptions& common) {
-    char text[1000];
-    std::snprintf(
-        text, sizeof text,
-        "Modelled times, in us: a call takes %g of CPU; an etcd request takes %g, and %g for each\n"
-        "further operation. Cores %s: %u. Seed: %llu.\n"
-        "p50, p99: from the last reply until the client has the outcome. txn: the median from\n"
-        "begin. Messages, forces and syncs are for each commit.\n\n"
-        "nodes clients partic.    rtt message   force decisions votes          p50      p99 "
-        "     txn  commits/s messages forces syncs\n",
-        common.call_us, common.cas_us, common.operation_us,
-        common.is_one_machine ? "for all nodes" : "at each node", common.cores,
-        static_cast<unsigned long long>(common.seed));
-    return text;
+    return bench::wrapped(
+        bench::formatted(
+            "Modelled times, in us: a call takes %g of CPU; an etcd request takes %g, and %g for "
+            "each further operation. Cores %s: %u. Seed: %llu.\n"
+            "p50, p99: from the last reply until the client has the outcome. txn: the median from "
+            "begin. Messages, forces and syncs are for each commit.\n\n",
+            common.call_us, common.cas_us, common.operation_us,
+            common.is_one_machine ? "for all nodes" : "at each node", common.cores,
+            static_cast<unsigned long long>(common.seed)),
+        bench::kScreenColumns, 0);
 }
 
-std::string scale_line(const ScaleOptions& row, const ScaleResult& result) {
-    char text[300];
-    std::snprintf(text, sizeof text,
-                  "%5u %7u %7u %6g %7g %7g %-9s %-9s %8.1f %8.1f %8.1f %10.0f %8g %6g %5.2f\n",
-                  row.nodes, row.clients, row.participants, row.round_trip_us, row.message_us,
-                  row.force_us, decisions_word(row), votes_word(row), result.commit_p50_us,
-                  result.commit_p99_us, result.transaction_p50_us, result.commits_per_s,
-                  result.messages, result.forces, result.syncs);
-    return text;
+std::vector<std::string> scale_cells(const ScaleOptions& row, const ScaleResult& result) {
+    using bench::formatted;
+    return {std::to_string(row.nodes),
+            std::to_string(row.clients),
+            std::to_string(row.participants),
+            formatted("%g", row.round_trip_us),
+            formatted("%g", row.message_us),
+            formatted("%g", row.force_us),
+            decisions_word(row),
+            votes_word(row),
+            formatted("%.1f", result.commit_p50_us),
+            formatted("%.1f", result.commit_p99_us),
+            formatted("%.1f", result.transaction_p50_us),
+            formatted("%.0f", result.commits_per_s),
+            formatted("%g", result.messages),
+            formatted("%g", result.forces),
+            formatted("%.2f", result.syncs)};
 }
 
 Json scale_document(const ScaleOptions& common) {
@@ -219,14 +224,16 @@ ExitCode run_scale(const ScaleVerb& verb) {
     const auto rows = rows_of(verb);
     if (!rows) return end_with(rows.error(), json);
     if (auto ok = check_results(verb.json_file); !ok) return end_with(ok.error(), false);
-    std::string table = scale_heading(verb.common);
+    std::vector<std::vector<std::string>> table = {
+        {"nodes", "clients", "partic.", "rtt", "message", "force", "decisions", "votes", "p50",
+         "p99", "txn", "commits/s", "messages", "forces", "syncs"}};
     Json report = scale_document(verb.common);
     const std::vector<ScaleResult> results = simulate_rows(*rows, verb.jobs);
     for (size_t i = 0; i < results.size(); ++i) {
-        table += scale_line((*rows)[i], results[i]);
+        table.push_back(scale_cells((*rows)[i], results[i]));
         report["results"].push_back(scale_json((*rows)[i], results[i]));
     }
-    if (!json) put(table);
+    if (!json) put(scale_heading(verb.common) + bench::aligned(table, output_columns()));
     return end_with(write_results(report.dump(1) + "\n", verb.json_file), json);
 }
 
