@@ -27,7 +27,7 @@ add_library(cinnabar_bench_force STATIC
     $<$<BOOL:${PMEMLOG_FOUND}>:rivals/pmemlog.cpp>
     $<$<BOOL:${URING_FOUND}>:rivals/uring.cpp>
     rivals/cinnabar.cpp recovery/run.cpp recovery/scan.cpp commit/run.cpp
-    device/run.cpp)
+    device/pace.cpp device/report.cpp device/run.cpp)
 target_compile_definitions(cinnabar_bench_force PRIVATE
     CINNABAR_BENCH_PMEMLOG=$<BOOL:${PMEMLOG_FOUND}> CINNABAR_BENCH_URING=$<BOOL:${URING_FOUND}>)
 target_link_libraries(cinnabar_bench_force

@@ -8,29 +8,31 @@ table(main, data.results, {
   "p99.9": row => time(row.force_ns_p999),
   "maximum": row => time(row.force_ns_max)});
 
-add(main, "h2", "Latency over time");
-const charts = add(main, "div");
-charts.className = "charts";
+add(main, "p", "fdatasync fills a preallocated file, and fsync extends its file.");
+
+const charts = addCharts("Latency");
+percentileChart(charts, data.results.map(row => ({label: row.case, row})),
+                {p50: "p50", p90: "p90", p99: "p99", p999: "p99.9", max: "maximum"},
+                "The other charts show each case over time.");
 const all = data.results.flatMap(row => row.over_time);
+const times = [ETCD_P99_NS, ...all.flatMap(interval => [interval.mean_ns, interval.max_ns])];
 const end = Math.max(...all.map(interval => interval.s));
 for (const row of data.results) {
-  const points = (label, key, colour) => ({
+  const points = (label, key, colour, pointStyle) => ({
     label, data: row.over_time.map(interval => ({x: interval.s, y: interval[key]})),
-    backgroundColor: colour, borderColor: colour, pointRadius: 2.5});
+    backgroundColor: colour, borderColor: colour, pointStyle, pointRadius: 3});
   const limit = {label: "etcd's limit for p99", data: [0, end].map(x => ({x, y: ETCD_P99_NS})),
                  showLine: true, pointRadius: 0, borderWidth: 1, borderDash: [5, 3],
-                 borderColor: COLOURS[0], backgroundColor: COLOURS[0]};
+                 pointStyle: "line", borderColor: COLOURS[4]};
   new Chart(addChart(charts, row.case, "A stall is a high point. In the gaps, other cases ran."), {
     type: "scatter",
-    data: {datasets: [points("slowest force", "max_ns", COLOURS[1]),
-                      points("mean", "mean_ns", COLOURS[5]), limit]},
+    data: {datasets: [points("slowest force", "max_ns", COLOURS[0], "triangle"),
+                      points("mean", "mean_ns", COLOURS[5], "circle"), limit]},
     options: {
       scales: {
-        x: {min: 0, title: {display: true, text: "seconds"}},
-        y: {...logarithmic("time of a force", time),
-            min: Math.min(ETCD_P99_NS, ...all.map(interval => interval.mean_ns)) / 1.5,
-            max: Math.max(ETCD_P99_NS, ...all.map(interval => interval.max_ns)) * 1.5}},
+        x: {min: 0, suggestedMax: end, title: {display: true, text: "seconds"}},
+        y: logarithmic("time of a force", time, times)},
       plugins: {
-        legend: {position: "bottom", labels: {boxWidth: 8, boxHeight: 8}},
+        legend: {position: "bottom", labels: {usePointStyle: true, boxHeight: 7}},
         tooltip: {callbacks: {label: item => `${item.dataset.label}: ${time(item.parsed.y)}`}}}}});
 }

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <array>
 #include <ctime>
+#include <filesystem>
 #include <fstream>
 
 #include "base/crc32c.hpp"
@@ -41,6 +42,13 @@ std::string governor() {
 std::vector<std::string> warnings_on_medium(const Environment& e) {
     if (e.has_direct_stores()) return {};
     return warnings_on(storage_of(e.medium.directory));
+}
+
+// A report is read later and elsewhere, where "." or the name of a link means nothing.
+std::string real_directory(const MediumPlace& place) {
+    std::error_code error;
+    const std::filesystem::path real = std::filesystem::canonical(place.directory, error);
+    return error ? place.directory : real.string();
 }
 
 std::string utc_now() {
@@ -110,7 +118,7 @@ std::vector<std::string> labels_of(const Environment& e) {
     std::vector<std::string> labels = {
         "cinnabar " + e.version + " on " + e.cpu + ", " + counted(e.cores, "core") + ", " +
             e.kernel,
-        "medium: " + e.medium.file_system + " at " + e.medium.directory + ", " + kind};
+        "medium: " + e.medium.file_system + " at " + real_directory(e.medium) + ", " + kind};
     if (!is_memory(e.medium.file_system) && !e.has_own_warnings)
         std::ranges::copy(warnings_on_medium(e), std::back_inserter(labels));
     if (!e.medium.remark.empty()) labels.push_back("medium: " + e.medium.remark);
@@ -119,7 +127,7 @@ std::vector<std::string> labels_of(const Environment& e) {
                                    e.modelled.fence_ns, e.modelled.line_ns));
     if (e.disk)
         labels.push_back(
-            "disk: " + e.disk->file_system + " at " + e.disk->directory +
+            "disk: " + e.disk->file_system + " at " + real_directory(*e.disk) +
             (is_memory(e.disk->file_system) ? ", which is memory and NOT A DISK" : ""));
     if (e.disk && (e.has_direct_stores() || e.disk->directory != e.medium.directory))
         std::ranges::copy(warnings_on(storage_of(e.disk->directory)), std::back_inserter(labels));
@@ -131,6 +139,7 @@ std::vector<std::string> labels_of(const Environment& e) {
 Json to_json(const Environment& e) {
     const auto place = [](const MediumPlace& one) -> Json {
         return {{"directory", one.directory},
+                {"real_directory", real_directory(one)},
                 {"file_system", one.file_system},
                 {"free_bytes", one.free_bytes},
                 {"area_bytes", one.area_bytes},

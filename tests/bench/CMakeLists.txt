@@ -5,7 +5,7 @@ cinnabar_tests_start(cinnabar_program ALL_OF bench)
 if(TARGET cinnabar_bench_force)
     cinnabar_test(bench
         SOURCES main.cpp clock_test.cpp harness_test.cpp
-                histogram_test.cpp layout_test.cpp plan_test.cpp progress_test.cpp
+                histogram_test.cpp layout_test.cpp pace_test.cpp plan_test.cpp progress_test.cpp
                 records_test.cpp recovery_test.cpp results_file_test.cpp rivals_test.cpp
                 run_test.cpp statistics_test.cpp summary_test.cpp throughput_test.cpp
                 ../medium/instruction.cpp ../medium/single_step.cpp

@@ -55,13 +55,14 @@ class BenchDevice(ProgramTest):
         text = self.ok("bench", "device", self.disk, *BRIEFLY, "--record-bytes", "8K", "--json",
                        results).decode()
         self.assertLessEqual(len(text.splitlines()), 24, text)
+        self.assertLessEqual(max(map(len, text.splitlines())), 80, text)
         for start in "device: ", "file system: ", "persistence domain: page", "write cache: ":
             self.assertIn("\n" + start, text)
         self.assertRegex(text, r"with fdatasync, which is (within|ABOVE) the 10 ms that etcd")
         with open(results, encoding="utf-8") as file:
             rows = json.load(file)["results"]
         self.assertEqual([row["case"] for row in rows], [
-            "cinnabar", "fdatasync", "cinnabar, 32 writers", "cinnabar, 32 in flight"])
+            "cinnabar", "fdatasync", "cinnabar, 32 writers", "cinnabar, 32 in flight", "fsync"])
         for row in rows:
             self.assertEqual(row["record_bytes"], 8192)
             self.assertGreater(row["records_per_s"]["median"], 0)
@@ -131,8 +132,7 @@ class BenchDevice(ProgramTest):
              "inject=fdatasync:delay_exit=30000", PROGRAM, "bench", "device", self.disk, *BRIEFLY],
             capture_output=True, text=True, env={**os.environ, "ASAN_OPTIONS": "detect_leaks=0"})
         self.assertEqual(done.returncode, 0, done)
-        self.assertIn("ABOVE the 10 ms", done.stdout)
-        self.assertIn("p99 is just the slowest one", done.stdout)
+        self.assertRegex(" ".join(done.stdout.split()), "ABOVE the 10 ms.*p99 is just the slowest")
 
     def calls_on(self, name, *command):
         """Returns the calls that change the file: each one's name and result."""
@@ -161,9 +161,44 @@ class BenchDevice(ProgramTest):
             cycles.append(set(zip(forces[::2], forces[1::2])))
         self.assertEqual(cycles, 2 * [{(("write", "2300"), ("fdatasync", "0"))}])
 
-    def start_long_run(self, folder):
+    def test_the_fsync_row_extends_its_file(self):
+        if not shutil.which("strace"):
+            self.skipTest("there is no strace")
+        calls = self.calls_on("extending", PROGRAM, "bench", "device", self.disk, *BRIEFLY)
+        self.assertEqual(set(zip(calls[1::2], calls[2::2])), {(("write", "2300"), ("fsync", "0"))})
+
+    def test_every_case_gets_the_writers_and_the_rate(self):
+        done = self.ok_json("bench", "device", self.disk, *BRIEFLY, "--writers", 3, "--rate", 200)
+        self.assertEqual([(row["case"], row["writers"], row["paced_per_s"])
+                          for row in done["results"]],
+                         [(case, 3, 200) for case in ("cinnabar", "fdatasync", "fsync")])
+        for row in done["results"]:
+            # However slow the machine is, no force is made before it is due.
+            self.assertLessEqual(row["records_per_s"]["median"], 200 * 1.1)
+            self.assertGreaterEqual(row["force_ns_p99"], row["call_ns_p50"])
+        self.assertIn("load: 3 writers, paced at 200 forces a second in all", done["labels"])
+
+    def test_a_rate_that_cannot_be_met_fails_any_limit(self):
+        self.skip_without_a_disk()
+        done = self.expect(VIOLATION, "bench", "device", self.disk, *BRIEFLY, "--rate", 1_000_000,
+                           "--p99-max", "600s")
+        self.assertIn(b"cannot keep up with --rate", done.stderr)
+        self.assertIn(b"fdatasync CANNOT KEEP UP", done.stdout)
+
+    def test_the_background_load_writes_and_syncs_a_file_of_its_own(self):
+        words = "bench", "device", self.disk, *BRIEFLY, "--background"
+        load = self.ok_json(*words, "1 MiB/s")["load"]
+        self.assertEqual(load["background"], "1 MiB/s")
+        self.assertTrue(0 < load["background_bytes_per_s"] <= 1.01 * 2 ** 20, load)
+        if shutil.which("strace"):
+            self.assertEqual(set(self.calls_on("background", PROGRAM, *words, "max")),
+                             {("write", "1048576"), ("fsync", "0")})
+        self.assertEqual(os.listdir(self.disk), [])
+
+    def start_long_run(self, folder, *words):
         running = self.enterContext(subprocess.Popen(
-            [PROGRAM, "bench", "device", folder, "--seconds", "600"], stderr=subprocess.PIPE))
+            [PROGRAM, "bench", "device", folder, "--seconds", "600", *words],
+            stderr=subprocess.PIPE))
         self.addCleanup(running.kill)
         while not any("file" in names for _, _, names in os.walk(folder)):
             self.assertIsNone(running.poll())
@@ -171,11 +206,12 @@ class BenchDevice(ProgramTest):
         return running
 
     def test_an_interrupted_run_leaves_nothing(self):
-        running = self.start_long_run(self.disk)
-        running.send_signal(signal.SIGINT)
-        self.assertIn(b"stopped by signal 2", running.communicate(timeout=120)[1])
-        self.assertNotEqual(running.returncode, 0)
-        self.assertEqual(os.listdir(self.disk), [])
+        for words in [], ["--rate", "1", "--writers", "4", "--background", "64K"]:
+            running = self.start_long_run(self.disk, *words)
+            running.send_signal(signal.SIGINT)
+            self.assertIn(b"stopped by signal 2", running.communicate(timeout=120)[1])
+            self.assertNotEqual(running.returncode, 0)
+            self.assertEqual(os.listdir(self.disk), [])
 
     def test_a_full_disk_is_an_error_and_leaves_nothing(self):
         place = self.mount("small", "-t", "tmpfs", "-o", "size=20M", "none")
@@ -197,10 +233,14 @@ class BenchDevice(ProgramTest):
     def test_bad_input_is_refused_before_the_run(self):
         for option, value in (("--seconds", "0"), ("--seconds", "nan"), ("--seconds", "1e9"),
                               ("--p99-max", "10"), ("--p99-max", "-1ms"), ("--p99-max", "ms"),
-                              ("--record-bytes", "2M"), ("--record-bytes", "1.5K")):
+                              ("--record-bytes", "2M"), ("--record-bytes", "1.5K"),
+                              ("--writers", "0"), ("--writers", "257"), ("--rate", "0"),
+                              ("--rate", "1k"), ("--background", "50"), ("--background", "lots")):
             done = self.expect(USAGE, "bench", "device", self.disk, f"{option}={value}")
             self.assertIn(f"{option}: '{value}'".encode(), done.stderr)
         self.expect(USAGE, "bench", "device")
+        self.assertIn(b"raise --seconds", self.expect(
+            USAGE, "bench", "device", self.disk, *BRIEFLY, "--rate", 1).stderr)
         for path in "/nowhere", PROGRAM, "/dev/null":
             self.assertIn(b"is not a directory", self.expect(IO, "bench", "device", path).stderr)
 

@@ -15,6 +15,9 @@ FORCE = ["bench", "force", "--rounds", "1", "--slice-ms", "20", "--area", "8M"]
 # Reports, for each chart, whether its canvas has any painted pixel.
 PROBE = """<script>document.title = "painted " + [...document.querySelectorAll("canvas")].map(c =>
     c.getContext("2d").getImageData(0, 0, c.width, c.height).data.some(Boolean))</script>"""
+# Reports the colour, and the dashes and marker, of each line of each chart.
+STYLES = """<script>add(main, "pre", JSON.stringify(Object.values(Chart.instances).map(chart =>
+    chart.data.datasets.map(d => [d.borderColor, `${d.borderDash} ${d.pointStyle}`]))))</script>"""
 
 
 class BenchPageTest(ProgramTest):
@@ -48,17 +51,19 @@ class BenchPageTest(ProgramTest):
         self.assertEqual([url for url in urls if url and not url.startswith("file:")], [])
         return re.sub(r"<script.*?</script>", "", done.stdout, flags=re.DOTALL)
 
-    def test_draws_three_charts_for_each_medium(self):
+    def test_draws_four_charts_for_each_medium(self):
         results = self.ok_json(
             *FORCE, "--record-bytes", "64,256", "--threads", "1,4", "--only",
             "cinnabar,cinnabar_disk_shared,fdatasync", "--directory", self.folder, "--emulate",
             "cache_line", "--disk-directory", self.folder, "--html", self.page)
         dom = self.render()
-        self.assertEqual(re.findall(r"<figcaption>([^<]*)", dom), 2 * [
-            "Cost against size", "Throughput against threads", "Latency percentiles"])
+        self.assertEqual(re.findall(r"<figcaption>([^<]*)", dom), [
+            title for baseline in ("floor", "fdatasync") for title in (
+                "Cost against size", "Cost against " + baseline, "Throughput against threads",
+                "Latency percentiles")])
         self.assertEqual(re.findall(r'data-series="([^"]*)"', dom),
-                         3 * ["floor cinnabar"] + 3 * ["cinnabar_disk_shared fdatasync"])
-        self.assertIn("<title>painted true,true,true,true,true,true</title>", dom)
+                         4 * ["cinnabar floor"] + 4 * ["cinnabar_disk_shared fdatasync"])
+        self.assertIn(f"<title>painted {','.join(8 * ['true'])}</title>", dom)
         self.assertIn("EMULATED persistent memory", dom)
         self.assertIn("checksum path: " + results["environment"]["checksum_path"], dom)
         self.assertIn("<li>Group commit, 4 threads, one stream: ", dom)
@@ -69,12 +74,36 @@ class BenchPageTest(ProgramTest):
         self.ok("bench", "device", "/dev/shm", "--seconds", "0.2", "--html", self.page)
         dom = self.render()
         self.assertEqual(re.findall(r"<figcaption>([^<]*)", dom), [
-            "cinnabar", "fdatasync", "cinnabar, 32 writers", "cinnabar, 32 in flight"])
+            "Latency percentiles", "cinnabar", "fdatasync", "cinnabar, 32 writers",
+            "cinnabar, 32 in flight", "fsync"])
         self.assertIn(f"<li>machine: {os.uname().nodename}, ", dom)
         self.assertRegex(dom, r"<li>measured at \d{4}-\d\d-\d\d")
-        self.assertIn("<title>painted true,true,true,true</title>", dom)
+        self.assertIn("<title>painted true,true,true,true,true,true</title>", dom)
         for text in "NOT DURABLE", "etcd asks for", "<td>cinnabar, 32 writers</td>":
             self.assertIn(text, dom)
+
+    def test_no_two_lines_of_a_chart_look_alike_without_their_colours(self):
+        self.ok(*FORCE, "--record-bytes", "256", "--directory", self.folder,
+                "--disk-directory", self.folder, "--html", self.page)
+        with open(self.page, "a", encoding="utf-8") as file:
+            file.write(STYLES)
+        charts = json.loads(re.search(r"<pre>(.*)</pre>", self.render())[1])
+        self.assertGreaterEqual(max(map(len, charts)), 6)
+        for lines in charts:
+            colours, shapes = zip(*lines)
+            self.assertEqual((len(set(colours)), len(set(shapes))), (len(lines), len(lines)))
+
+    def test_pages_name_the_real_folder(self):
+        os.mkdir(real := os.path.join(self.folder, "real"))
+        os.symlink(real, os.path.join(self.folder, "link"))
+        results = self.ok_json("bench", "device", ".", "--seconds", "0.1", "--html", self.page,
+                               cwd=real)
+        self.assertEqual(results["environment"]["medium"]["directory"], ".")
+        self.assertIn(f"<h1>Forces in {real}</h1>", self.render())
+        self.ok(*FORCE, "--record-bytes", "256", "--only", "fdatasync",
+                "--directory", "link", "--disk-directory", "link", "--html", self.page,
+                cwd=self.folder)
+        self.assertEqual(re.findall(r"<h2>.*? at (.*?)</h2>", self.render()), [real, real])
 
     def test_a_path_stays_text(self):
         name = "<!--<script></script><img src=x>&amp;\"{{data}}"

@@ -119,6 +119,36 @@ Result<std::chrono::nanoseconds> parse_short_time(const std::string& text, doubl
             "' is not a time of up to a day; write a number and us, ms or s, for example 10ms");
 }
 
+Result<uint64_t> parse_background(const std::string& text) {
+    std::string size = trimmed(text);
+    if (size == "max") return bench::kBackgroundUnlimited;
+    if (size.ends_with("/s")) size.resize(size.size() - 2);
+    Result<uint64_t> bytes = parse_size(size);
+    if (!bytes || *bytes >= 64 * 1024) return bytes;
+    return fail(Errc::invalid_argument,
+                "'" + text + "' is below 64K a second; write a size such as 50M, or max");
+}
+
+void add_load(CLI::App& app, bench::DeviceBenchOptions& options) {
+    const auto add_number = [&](const char* name, std::optional<uint64_t>& value, uint64_t most,
+                                const char* help) {
+        app.add_option_function<std::string>(
+               name, [&value](const std::string& text) { value = std::stoull(text); }, help)
+            ->check(number_between(1, most))
+            ->type_name("N");
+    };
+    add_number("--writers", options.writers, bench::kDeviceWritersMax,
+               "Threads that force in each case [1, and two further cases with 32]");
+    add_number("--rate", options.forces_per_s, bench::kDeviceRateMax,
+               "Forces a second of all writers together; a force's time then counts from when it "
+               "was due [as many as possible]");
+    add_parsed_option<uint64_t>(
+        app, "--background", options.background_bytes_per_s, parse_background,
+        "Meanwhile write and sync so many bytes a second to another file, such as 50M, or as many "
+        "as possible")
+        ->type_name("SIZE|max");
+}
+
 void add_device(CLI::App& group, Chosen& chosen) {
     auto* app = group.add_subcommand(
         "device", "Tell whether the storage under a folder is good for a log: about 10 s");
@@ -145,9 +175,10 @@ void add_device(CLI::App& group, Chosen& chosen) {
     add_parsed_option<std::chrono::nanoseconds>(
         *app, "--p99-max", options.p99_max,
         [](const std::string& text) { return parse_short_time(text, 0); },
-        "Exit with 8 if the p99 of cinnabar or of fdatasync is above TIME, such as 10ms, or if "
-        "forces cannot be durable")
+        "Exit with 8 if the p99 of cinnabar or of fdatasync is above TIME, such as 10ms, if "
+        "they cannot keep up with --rate, or if forces cannot be durable")
         ->type_name("TIME");
+    add_load(*app, options);
     add_results_option(*app, verb->json_file);
     verb->add_html_option(*app);
     run_when_chosen(*app, chosen, [verb] { return bench_device(*verb); });
