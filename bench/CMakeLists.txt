@@ -36,6 +36,11 @@ target_link_libraries(cinnabar_bench_force
             $<$<TARGET_EXISTS:PkgConfig::PMEMLOG>:PkgConfig::PMEMLOG>
             $<$<TARGET_EXISTS:PkgConfig::URING>:PkgConfig::URING>)
 
+# It measures nothing, so it is not worth optimising.
+add_library(cinnabar_bench_compare STATIC compare/compare.cpp compare/figures.cpp)
+target_link_libraries(cinnabar_bench_compare PUBLIC cinnabar_bench_harness
+                      PRIVATE cinnabar_flags cinnabar_unoptimised)
+
 add_library(cinnabar_bench_memory STATIC memory/banks.cpp memory/memory_bench.cpp)
 target_compile_definitions(cinnabar_bench_memory PRIVATE
     CINNABAR_BENCH_SQLITE=$<BOOL:${SQLITE_FOUND}>)

@@ -56,7 +56,10 @@ class MemoryRun {
                                          {"per s", "baseline_per_s"},
                                          {"ratio", "ratio", as_spread}});
         for (const std::string& note : notes_) text += note + "\n";
-        return run_.report({{"results", rows_}, {"notes", notes_}, {"verified", is_verified_}},
+        return run_.report({{"rounds", options_.round_count()},
+                            {"results", rows_},
+                            {"notes", notes_},
+                            {"verified", is_verified_}},
                            text, is_verified_ ? "" : "the balances were wrong after a recovery");
     }
 

@@ -12,6 +12,14 @@ if(TARGET cinnabar_bench_force)
         LIBRARIES cinnabar_bench_force log UNOPTIMISED)
 endif()
 
+if(TARGET cinnabar_program)
+    add_test(NAME bench.compare
+             COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/compare_test.py)
+    set(variables "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>"
+                  "PYTHONPATH=${cinnabar_SOURCE_DIR}/tests/cli")
+    set_tests_properties(bench.compare PROPERTIES TIMEOUT 300 ENVIRONMENT "${variables}")
+endif()
+
 if(TARGET cinnabar_rocksdb_bench)
     add_test(NAME bench.rocksdb COMMAND cinnabar_rocksdb_bench --benchmark_filter=writers:8
                                         ${CMAKE_CURRENT_BINARY_DIR})

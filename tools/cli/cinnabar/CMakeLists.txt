@@ -23,7 +23,7 @@ target_link_libraries(cinnabar_tool
     PUBLIC cinnabar::cinnabar cinnabar::backup CLI11::CLI11 nlohmann_json::nlohmann_json
            cinnabar_bench_force
     PRIVATE cinnabar_byte_log cinnabar_wal_pool cinnabar_flags PkgConfig::TBB
-            cinnabar_bench_memory)
+            cinnabar_bench_memory cinnabar_bench_compare)
 
 add_executable(cinnabar_program main.cpp)
 set_target_properties(cinnabar_program PROPERTIES OUTPUT_NAME cinnabar)

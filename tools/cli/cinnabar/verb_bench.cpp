@@ -6,6 +6,7 @@
 #include <memory>
 
 #include "commit/commit_bench.hpp"
+#include "compare/compare.hpp"
 #include "device/device_bench.hpp"
 #include "force/force_bench.hpp"
 #include "harness/page.hpp"
@@ -332,6 +333,80 @@ void add_memory(CLI::App& group, Chosen& chosen) {
     });
 }
 
+struct CompareVerb {
+    std::string old_file, new_file, json_file;
+    bool is_relative = false;
+    bench::CompareOptions options;
+
+    Result<bench::Report> compare() const {
+        std::error_code ignored;
+        for (const std::string& input : {old_file, new_file})
+            if (std::filesystem::equivalent(input, json_file, ignored))
+                return fail(Errc::invalid_argument, "--json would overwrite '" + input + "'");
+        if (old_file == "-" && new_file == "-")
+            return fail(Errc::invalid_argument,
+                        "only one of OLD and NEW can be the standard input");
+        const auto which = is_relative ? bench::Figures::relative : bench::Figures::absolute;
+        const auto before = bench::read_results(old_file, which);
+        if (!before) return fail(before.error());
+        const auto after = bench::read_results(new_file, which);
+        if (!after) return fail(after.error());
+        return bench::compare_results(*before, *after, options);
+    }
+};
+
+// A number from 0 up, as in 5 or 2.5%.
+double percent_of(const std::string& text) {
+    const std::string whole = trimmed(text);
+    double percent = -1;
+    const char* const end = whole.data() + whole.size();
+    const std::string unit = trimmed({std::from_chars(whole.data(), end, percent).ptr, end});
+    if (percent >= 0 && percent <= 1e6 && (unit.empty() || unit == "%")) return percent;
+    throw CLI::ValidationError("--threshold",
+                               "'" + text + "' is not a percentage; write for example 5 or 2.5%");
+}
+
+void add_compare(CLI::App& group, Chosen& chosen) {
+    auto* app = group.add_subcommand(
+        "compare", "Tell what has changed between two results of a benchmark, beyond the noise");
+    app->footer(
+        "Example:\n"
+        "  cinnabar bench device /data --json old.json\n"
+        "  cinnabar bench device /data --json new.json\n"
+        "  cinnabar bench compare old.json new.json --fail-if-worse\n\n"
+        "A file may hold several runs, as after --json >> FILE. Then the noise between them counts "
+        "too.\n\n" +
+        app->get_footer());
+    auto verb = std::make_shared<CompareVerb>();
+    app->add_option("old", verb->old_file, "The JSON of the earlier runs")->required();
+    app->add_option("new", verb->new_file, "The JSON of the later runs; - is the standard input")
+        ->required();
+    app->add_flag("--fail-if-worse", verb->options.fails_if_worse,
+                  "Exit with 8 if a figure is worse, if a row has failed or is missing in NEW, or "
+                  "if no figure can be judged");
+    app->add_option_function<std::string>(
+           "--threshold",
+           [verb](const std::string& text) { verb->options.threshold_percent = percent_of(text); },
+           "Ignore changes up to this size, however small the noise is [5]")
+        ->type_name("PERCENT");
+    app->add_flag(
+        "--relative", verb->is_relative,
+        "Compare the ratios to each run's own baseline, which depend less on the machine");
+    app->add_option("--only", verb->options.only,
+                    "Compare only the rows whose names contain TEXT; it may be given several times")
+        ->allow_extra_args(false)
+        ->check(not_empty())
+        ->type_name("TEXT");
+    app->add_flag("--verbose", verb->options.is_verbose, "Also list what has not changed");
+    add_results_option(*app, verb->json_file);
+    run_when_chosen(*app, chosen, [verb] {
+        const auto report =
+            check_results(verb->json_file).and_then([&] { return verb->compare(); });
+        return report ? deliver(*report, verb->json_file, ExitCode::violation)
+                      : end_with(report.error(), verb->json_file == "-");
+    });
+}
+
 }  // namespace
 
 void add_bench(CLI::App& program, Chosen& chosen) {
@@ -343,6 +418,7 @@ void add_bench(CLI::App& program, Chosen& chosen) {
     add_recovery(*group, chosen);
     add_commit(*group, chosen);
     add_memory(*group, chosen);
+    add_compare(*group, chosen);
 }
 
 }  // namespace cinnabar::tool
