@@ -41,7 +41,7 @@ void fold_heading(Strip& strip) {
     }
 }
 
-// Returns those of the first columns that tell the rows apart.
+// Returns those of the first columns that tell the rows apart, or else the very first.
 Strips labels_among(const Strips& strips, size_t width_max) {
     Strips labels;
     std::vector<std::string> names(strips[0]->size() - kFirstValue);
@@ -55,7 +55,7 @@ Strips labels_among(const Strips& strips, size_t width_max) {
         if (width_of(labels) + width_of(*strip) > width_max) break;
         labels.push_back(strip);
     }
-    return labels;
+    return labels.empty() ? Strips{strips[0]} : labels;
 }
 
 std::string side_by_side(const Strips& strips) {

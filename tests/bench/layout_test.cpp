@@ -36,6 +36,8 @@ TEST(Layout, AWiderTableContinuesWithWhatTellsItsRowsApart) {
               "a     1      11\n"
               "a     2      21\n"
               "b     1      31\n");
+    EXPECT_EQ(aligned({{"case", "first", "second"}, {"a", "1", "2"}}, 12),
+              "case  first\na         1\n\ncase  second\na          2\n");
 }
 
 }  // namespace

@@ -217,11 +217,11 @@ TEST_F(ForceRun, TableFitsATerminal) {
     }
     const std::string out = details_of(*report);
     std::istringstream lines(out);
-    for (std::string line; std::getline(lines, line);) EXPECT_LE(line.size(), 120u) << line;
+    for (std::string line; std::getline(lines, line);) EXPECT_LE(line.size(), 80u) << line;
     EXPECT_EQ(occurrences(out, "1000 us (8888)!") + occurrences(out, "1000 us!"),
               report->rows.size());
     EXPECT_EQ(occurrences(out, "8888 (8887 to 8889)"), report->rows.size() / 7);
-    EXPECT_EQ(occurrences(out, "force p50"), 2u) << "details of one size for each group";
+    EXPECT_EQ(occurrences(out, "p99.99"), 2u) << "details of one size for each group";
 }
 
 TEST_F(ForceRun, TableSaysOnceWhatWasSkippedAndWhy) {
@@ -249,11 +249,11 @@ TEST_F(ForceRun, TableShowsWhatDidNotVerify) {
     auto report = run();
     ASSERT_TRUE(report) << report.error().message;
     report->rows.back().verified = false;
-    report->rows.back().verify_message = "a byte differs";
+    report->rows.back().verify_message = "differs";
     const std::string out = details_of(*report);
     EXPECT_FALSE(report->all_verified());
     EXPECT_NE(out.find("NOT VERIFIED: msync, 64 B"), std::string::npos);
-    EXPECT_NE(out.find("a byte differs"), std::string::npos);
+    EXPECT_NE(out.find(" differs\n"), std::string::npos);
     EXPECT_EQ(to_json(*report).at("results").back().at("verified"), false);
 }
 

@@ -61,11 +61,6 @@ TEST(Summary, FitsOneScreen) {
     }
 }
 
-TEST(Summary, TheDetailsFitEightyColumns) {
-    std::istringstream lines(details_of(planned_report({})));
-    for (std::string line; std::getline(lines, line);) EXPECT_LE(line.size(), 80u) << line;
-}
-
 TEST(Summary, ComputesItsSentencesFromTheRows) {
     const std::string text = summary_of(planned_report({}));
     expect_part(text, "a forced record of 256 B takes 120 ns (1.25 times the floor).");
