@@ -22,6 +22,8 @@ constexpr uint64_t kSliceNs = 10'000'000;
 constexpr uint64_t kThreadsSliceNs = 50'000'000;
 constexpr uint64_t kThreadsSliceTransactionsMax = 16'384;  // fit into half of the pool
 constexpr uint64_t kTransactionsMin = 5;                   // of a slice, where each takes long
+// A fast machine could fill more than the free half of the pool in a slice. So many frames fit.
+constexpr uint64_t kSliceFramesMax = 49'152;
 constexpr std::array<std::byte, 64> kRecord = {};
 
 struct CommitMedium {
@@ -190,11 +192,12 @@ class Stand {
 
 // Returns the median time of `work`, and its rate. All times are also added to `all`.
 template <class Work>
-Sample time_each(const Clock& clock, Histogram& all, const Work& work) {
+Sample time_each(const Clock& clock, Histogram& all, uint64_t frames_of_each, const Work& work) {
     Histogram times;
     const uint64_t from = Clock::monotonic_ns();
     uint64_t now = from;
-    for (; now - from < kSliceNs || times.samples() < kTransactionsMin;
+    for (; (now - from < kSliceNs && times.samples() * frames_of_each < kSliceFramesMax) ||
+           times.samples() < kTransactionsMin;
          now = Clock::monotonic_ns()) {
         const uint64_t begin = clock.begin();
         work();
@@ -213,9 +216,12 @@ Json measure_row(Run& run, uint32_t rounds, Stand& stand, const CommitMedium& me
     Histogram commits, appends;
     const auto commit = [&] {
         stand.make_room();
-        return time_each(run.clock(), commits, [&] { stand.transact(parts); });
+        return time_each(run.clock(), commits, services + 2, [&] { stand.transact(parts); });
     };
-    const auto append = [&] { return time_each(run.clock(), appends, [&] { stand.append(); }); };
+    const auto append = [&] {
+        stand.make_room();
+        return time_each(run.clock(), appends, 1, [&] { stand.append(); });
+    };
     const Samples samples =
         run.interleave(medium.name, {{"commit", commit}, {"append", append}}, {rounds});
     return {{"medium", medium.name},
