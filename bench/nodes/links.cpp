@@ -106,7 +106,7 @@ Report measure_links(Run& run, const Options& options, const std::vector<std::st
                                       {"forces", "forces_per_commit"}}) +
                   "\nA transfer writes 56 B to a LoggedState here and at one server, and commits. "
                   "Its floor is a "
-                  "bare\ntwo-phase commit on the same log and link, without TLS.\n" +
+                  "bare two-phase commit on the same log and link, without TLS.\n" +
                   (run.environment().disk
                        ? "\n"
                        : "The disk is left out: name a folder on one with --directory.\n\n") +

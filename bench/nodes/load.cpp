@@ -216,8 +216,7 @@ Report measure_load(Run& run, const Options& options, const std::vector<uint32_t
     return run.report(
         json,
         "p50 runs from the last reply until the client has the outcome. CPU, messages and forces "
-        "are "
-        "those\nof all nodes for each commit, without etcd's own.\n\n" +
+        "are those of all nodes for each commit, without etcd's own.\n\n" +
             table(json["results"], {{"clients", "clients"},
                                     {"servers", "participants"},
                                     {"votes", "votes"},

@@ -206,7 +206,7 @@ Report measure_nodes(Run& run, const Options& options) {
     return run.report(
         json,
         "Times run from the last reply until the owner has the outcome. A round trip is an empty "
-        "call to as\nmany servers at once. On the route `tree`, messages are relayed along the "
+        "call to as many servers at once. On the route `tree`, messages are relayed along the "
         "calls.\n\n" +
             table(json["results"], {{"votes", "votes"},
                                     {"route", "way"},

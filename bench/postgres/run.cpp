@@ -184,7 +184,7 @@ Report measure_drivers(Run& run, const PostgresBenchOptions& options,
          {"results", rows}},
         "Two-phase commit in PostgreSQL, with " + counted(tables.size(), "server") + " and " +
             counted(options.clients, "client") +
-            ". direct: libpq, one statement at a time;\noverlapped: libpq, all servers "
+            ". direct: libpq, one statement at a time; overlapped: libpq, all servers "
             "at once; cinnabar: the same with recovery.\n\n" +
             table(rows, {{"driver", "driver"},
                          {"commits/s", "commits_per_s", as_spread},
