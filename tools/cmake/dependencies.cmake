@@ -140,7 +140,7 @@ if(CINNABAR_BUILD_TOOLS)
     cinnabar_part("the command line" OPTION CINNABAR_BUILD_TOOLS
                   NEEDS CLI11_FOUND libcli11-dev TBB_FOUND libtbb-dev ${json} ${backup})
 endif()
-if(CINNABAR_BUILD_TOOLS AND CINNABAR_WITH_GRPC)
+if(CINNABAR_BUILD_TOOLS AND CINNABAR_WITH_RPC)
     cinnabar_find_libraries(SERVE tomlplusplus spdlog prometheus-cpp-pull)
     cinnabar_part("`cinnabar serve` and `txn`"
                   NEEDS SERVE_FOUND "libtomlplusplus-dev libspdlog-dev prometheus-cpp-dev")

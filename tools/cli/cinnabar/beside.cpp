@@ -18,7 +18,7 @@ namespace cinnabar::tool {
 
 namespace {
 
-bool needs_grpc(int argc, char** argv) {
+bool is_node_verb(int argc, char** argv) {
     const std::vector<std::string_view> words(argv + 1, argv + argc);
     return words[0] == "serve" || words[0] == "txn" ||
            (argc > 3 && words[0] == "bench" && words[1] == "commit" &&
@@ -37,11 +37,11 @@ void add_programs(CLI::App& program) {
 
 bool is_program(int argc, char** argv) {
     const std::string_view verb = argv[1];
-    return verb == "crash" || verb == "simulate" || needs_grpc(argc, argv);
+    return verb == "crash" || verb == "simulate" || is_node_verb(argc, argv);
 }
 
 ExitCode become_program(int argc, char** argv) {
-    const bool is_node = needs_grpc(argc, argv);  // it has several verbs, and is told which
+    const bool is_node = is_node_verb(argc, argv);  // it has several verbs, and is told which
     std::error_code error;
     auto self = std::filesystem::read_symlink("/proc/self/exe", error);
     if (error)
@@ -55,7 +55,7 @@ ExitCode become_program(int argc, char** argv) {
     return end_with_usage(
         "'" + path + "' cannot be started: " + std::strerror(errno) +
             "; it must be built and installed in the same directory as this program" +
-            (is_node ? ", with CINNABAR_WITH_GRPC=ON" : "") + " (tools/try --all builds it)",
+            (is_node ? ", with CINNABAR_WITH_RPC=ON" : "") + " (tools/try --all builds it)",
         argc, argv);
 }
 
