@@ -40,6 +40,29 @@ class PeerVerifier final : public tls::ExternalCertificateVerifier {
     const std::shared_ptr<const Revocations> revocations_;
 };
 
+// Newer versions of gRPC deprecate the calls that older ones need. The next two functions are
+// templates so that they can choose by what the headers offer.
+template <class Options, class Provider>
+void use_provider(Options& options, const Provider& provider) {
+    if constexpr (requires { options.set_root_certificate_provider(provider); }) {
+        options.set_root_certificate_provider(provider);
+        options.set_identity_certificate_provider(provider);
+    } else {
+        options.set_certificate_provider(provider);
+        options.watch_root_certs();
+        options.watch_identity_key_cert_pairs();
+    }
+}
+
+// Create() fails only without a provider.
+template <class Options, class Provider>
+Options options_with(const Provider& provider) {
+    if constexpr (requires { Options::Create(provider); })
+        return *Options::Create(provider);
+    else
+        return Options(provider);
+}
+
 }  // namespace
 
 Identity identity_of(const grpc::AuthContext* other) {
@@ -61,7 +84,6 @@ Credentials::Credentials(const Trust& trust) {
 std::shared_ptr<grpc::ChannelCredentials> Credentials::for_channels(const std::string& name) const {
     if (!provider_) return grpc::InsecureChannelCredentials();
     tls::TlsChannelCredentialsOptions calling;
-    calling.set_certificate_provider(provider_);
     calling.set_verify_server_certs(true);
     calling.set_check_call_host(false);
     demand_certificate(calling, name);
@@ -70,7 +92,7 @@ std::shared_ptr<grpc::ChannelCredentials> Credentials::for_channels(const std::s
 
 std::shared_ptr<grpc::ServerCredentials> Credentials::for_server() const {
     if (!provider_) return grpc::InsecureServerCredentials();
-    tls::TlsServerCredentialsOptions serving(provider_);
+    auto serving = options_with<tls::TlsServerCredentialsOptions>(provider_);
     serving.set_cert_request_type(GRPC_SSL_REQUEST_AND_REQUIRE_CLIENT_CERTIFICATE_AND_VERIFY);
     demand_certificate(serving, "");
     return tls::TlsServerCredentials(serving);
@@ -79,8 +101,7 @@ std::shared_ptr<grpc::ServerCredentials> Credentials::for_server() const {
 // The identity is in the certificate, not in the address.
 void Credentials::demand_certificate(tls::TlsCredentialsOptions& options,
                                      [[maybe_unused]] const std::string& name) const {
-    options.watch_root_certs();
-    options.watch_identity_key_cert_pairs();
+    use_provider(options, provider_);
 #ifndef __clang_analyzer__  // It takes the verifier, which gRPC's core deletes, for a leak.
     options.set_certificate_verifier(
         tls::ExternalCertificateVerifier::Create<PeerVerifier>(name, revocations_));
