@@ -1,6 +1,7 @@
 #include "log.hpp"
 
 #include "arguments.hpp"
+#include "cinnabar/log_metrics.hpp"
 #include "reports.hpp"
 
 namespace cinnabar::c {
@@ -64,6 +65,10 @@ int32_t cnb_log_open(const char* path, const cnb_open_options* options, cnb_log*
 
 int32_t cnb_log_info(cnb_log* log, char** json) {
     return guarded([&] { give_copy(json, json_of(Pin<HeldLog>(log)->value)); });
+}
+
+int32_t cnb_log_metrics(cnb_log* log, char** text) {
+    return guarded([&] { give_copy(text, metrics_text(Pin<HeldLog>(log)->value)); });
 }
 
 int32_t cnb_log_check(cnb_log* log, size_t* damaged, char** json) {

@@ -3,6 +3,7 @@
 #include <vector>
 
 #include "arguments.hpp"
+#include "cinnabar/log_metrics.hpp"
 #include "cinnabar_raft.h"
 #include "log.hpp"
 #include "reports.hpp"
@@ -133,6 +134,10 @@ int32_t cnb_raft_get(cnb_raft* raft, uint64_t group, const void* key, size_t key
 
 int32_t cnb_raft_info(cnb_raft* raft, char** json) {
     return guarded([&] { give_copy(json, json_of(Pin<HeldRaft>(raft)->value.log())); });
+}
+
+int32_t cnb_raft_metrics(cnb_raft* raft, char** text) {
+    return guarded([&] { give_copy(text, metrics_text(Pin<HeldRaft>(raft)->value)); });
 }
 
 }  // extern "C"

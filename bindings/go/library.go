@@ -11,8 +11,8 @@ package raftstore
 #include <stdlib.h>
 #include <string.h>
 
-#if CNB_ABI_VERSION < 13
-#error "this version of libcinnabar has no Raft log store"
+#if CNB_ABI_VERSION < 16
+#error "this package needs a newer libcinnabar"
 #endif
 
 typedef struct { int32_t code; char* message; } status;
@@ -93,6 +93,12 @@ static value_result read_value(uintptr_t raft, uint64_t group, _GoString_ key) {
     value_result result = {0};
     result.status = status_of(cnb_raft_get((cnb_raft*)raft, group, _GoStringPtr(key),
                                            _GoStringLen(key), &result.value, &result.length));
+    return result;
+}
+
+static value_result read_metrics(uintptr_t raft) {
+    value_result result = {0};
+    result.status = status_of(cnb_raft_metrics((cnb_raft*)raft, &result.value));
     return result;
 }
 */
@@ -228,6 +234,15 @@ func (h handle) value(group uint64, key string) ([]byte, error) {
 	}
 	defer C.free(unsafe.Pointer(result.value))
 	return C.GoBytes(unsafe.Pointer(result.value), C.int(result.length)), nil
+}
+
+func (h handle) metricsText() (string, error) {
+	result := C.read_metrics(C.uintptr_t(h))
+	if err := takeError(result.status); err != nil {
+		return "", err
+	}
+	defer C.free(unsafe.Pointer(result.value))
+	return C.GoString(result.value), nil
 }
 
 // batch collects changes of one group, which are written atomically.

@@ -83,6 +83,11 @@ func (p *Pool) Groups() ([]uint64, error) {
 	return p.handle.groups()
 }
 
+// MetricsText returns the pool's metrics in Prometheus's text format.
+func (p *Pool) MetricsText() (string, error) {
+	return p.handle.metricsText()
+}
+
 // RemoveGroup discards the entries and the values of a group, whose store must not be open.
 func (p *Pool) RemoveGroup(group uint64) error {
 	if err := p.lockGroup(group); err != nil {

@@ -92,6 +92,14 @@ func (s *Store) Close() error {
 	return nil
 }
 
+// MetricsText returns the metrics of the store's pool in Prometheus's text format.
+func (s *Store) MetricsText() (string, error) {
+	if err := s.checkOpen(); err != nil {
+		return "", err
+	}
+	return s.pool.MetricsText()
+}
+
 func (s *Store) checkOpen() error {
 	if s.isClosed.Load() || s.pool.isClosed.Load() {
 		return errorOf(ErrClosed, "the store of Raft group %d is closed", s.group)

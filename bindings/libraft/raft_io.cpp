@@ -7,10 +7,12 @@
 
 #include <climits>
 #include <cstdio>
+#include <cstring>
 #include <map>
 #include <mutex>
 #include <random>
 
+#include "cinnabar/log_metrics.hpp"
 #include "driver.hpp"
 
 namespace cinnabar::libraft {
@@ -326,6 +328,18 @@ int cnb_libraft_status(raft_io* io, const char** message) {
         *message = backend != nullptr ? backend->health.message().c_str()
                                       : "the raft_io is not from cnb_libraft_init";
     return backend != nullptr ? backend->health.status() : RAFT_INVALID;
+}
+
+int cnb_libraft_metrics(raft_io* io, char** text) {
+    Backend* const backend = find(io);
+    if (text == nullptr || backend == nullptr || !backend->driver || backend->driver->is_closing())
+        return RAFT_INVALID;
+    try {
+        *text = ::strdup(metrics_text(backend->driver->storage().log()).c_str());
+    } catch (const std::bad_alloc&) {
+        *text = nullptr;
+    }
+    return *text != nullptr ? 0 : RAFT_NOMEM;
 }
 
 }  // extern "C"

@@ -3,6 +3,7 @@ cinnabar_room(log
             backup/archive.cpp backup/archiver.cpp backup/copy.cpp backup/copy_pool.cpp
             backup/pool_source.cpp backup/restore.cpp backup/runs.cpp backup/same_history.cpp
             backup/survey.cpp
+            metrics/family.cpp metrics/log_families.cpp
             read/check_pool.cpp read/frame_source.cpp read/page_probe.cpp read/read_only_engine.cpp
             read/read_only_stream.cpp read/readable_stream.cpp read/reader_core.cpp
             read/record_waits.cpp
@@ -13,3 +14,4 @@ cinnabar_room(log
             write/writable_stream.cpp
     USES pool wait
     LIBRARIES Threads::Threads)
+target_compile_definitions(cinnabar_log PRIVATE CINNABAR_VERSION="${PROJECT_VERSION}")

@@ -178,6 +178,8 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
         return {};
     }
 
+    const SyncTimer& sync_timer() const override { return medium_.sync_timer(); }
+
     uint32_t segments_total() const override { return segments_.total(); }
     uint32_t segments_open() const override { return segments_.open_count(); }
     uint32_t segments_free() const override { return segments_.free_count(); }

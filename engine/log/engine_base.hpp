@@ -5,6 +5,8 @@
 
 namespace cinnabar::log {
 
+class SyncTimer;
+
 class ReadableEngine {
   public:
     virtual ~ReadableEngine() = default;
@@ -55,6 +57,7 @@ class WritableEngine : public ReadableEngine {
     virtual Result<void> change_run(uint64_t run) = 0;
     // Errors: failed (a write-back failed; the pool takes no change until it is opened again).
     virtual Result<void> healthy() const = 0;
+    virtual const SyncTimer& sync_timer() const = 0;
 };
 
 }  // namespace cinnabar::log

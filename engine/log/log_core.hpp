@@ -18,6 +18,7 @@ class LogCore {
 
     // For whoever brings a core of his own: tests, on media of theirs.
     static Log as_log(std::shared_ptr<LogCore> core) { return Log(std::move(core)); }
+    static const LogCore& behind(const Log& log) { return *log.core_; }
 
     // The service's last incarnation, if a copy, a restore or a salvage has made the pool since it
     // began. Otherwise it is 0.
@@ -30,7 +31,8 @@ class LogCore {
     static log::WritableStream* writer_of(const Log& log, const std::string& stream);
 
     const OpenReport& report() const { return report_; }
-    // Only after writable() has succeeded.
+    bool is_read_only() const { return !pool_; }
+    // These two are only for a log that is not read-only.
     pool::Pool& pool() { return *pool_; }
     log::WritableEngine& writer() const { return static_cast<log::WritableEngine&>(*engine_); }
     const MediumInfo& medium() const { return pool_ ? pool_->medium() : view_->medium(); }

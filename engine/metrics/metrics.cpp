@@ -9,7 +9,9 @@
 #include <sstream>
 #include <utility>
 
+#include "log/metrics/log_families.hpp"
 #include "node/operator/metric_families.hpp"
+#include "raft/metrics.hpp"
 
 namespace cinnabar {
 
@@ -25,7 +27,7 @@ prometheus::ClientMetric converted(const Durations& from) {
     return metric;
 }
 
-prometheus::MetricFamily converted(const node::MetricFamily& from) {
+prometheus::MetricFamily converted(const log::MetricFamily& from) {
     using enum prometheus::MetricType;
     if (from.histogram) return {from.name, from.help, Histogram, {converted(*from.histogram)}};
     prometheus::MetricFamily family{from.name, from.help, from.is_counter() ? Counter : Gauge, {}};
@@ -39,21 +41,16 @@ prometheus::MetricFamily converted(const node::MetricFamily& from) {
 
 class Collector final : public prometheus::Collectable {
   public:
-    Collector(Node& node, std::function<void(NodeCounters&)> amend)
-        : node_(node), amend_(std::move(amend)) {}
+    explicit Collector(std::function<log::MetricFamilies()> read) : read_(std::move(read)) {}
 
     std::vector<prometheus::MetricFamily> Collect() const override {
-        NodeCounters now = node_.counters();
-        if (amend_) amend_(now);
         std::vector<prometheus::MetricFamily> families;
-        for (const node::MetricFamily& family : node::metric_families(now, node_.log()))
-            families.push_back(converted(family));
+        for (const log::MetricFamily& family : read_()) families.push_back(converted(family));
         return families;
     }
 
   private:
-    Node& node_;
-    const std::function<void(NodeCounters&)> amend_;
+    const std::function<log::MetricFamilies()> read_;
 };
 
 // The HTTP server would take a port modulo 2^32. It also accepts a bare port, and a list.
@@ -74,6 +71,9 @@ std::string metrics_text(Node& node) {
 
 // The exposer is destroyed first, which waits for its scrapes.
 struct MetricsServer::Parts {
+    static Result<std::unique_ptr<MetricsServer>> serve(const std::string& address,
+                                                        std::function<log::MetricFamilies()> read);
+
     std::shared_ptr<prometheus::Collectable> collector;
     std::unique_ptr<prometheus::Exposer> exposer;
 };
@@ -83,12 +83,31 @@ MetricsServer::~MetricsServer() = default;
 
 Result<std::unique_ptr<MetricsServer>> MetricsServer::open(
     Node& node, const std::string& address, std::function<void(NodeCounters&)> amend) {
+    return Parts::serve(address, [&node, amend = std::move(amend)] {
+        NodeCounters now = node.counters();
+        if (amend) amend(now);
+        return node::metric_families(now, node.log());
+    });
+}
+
+Result<std::unique_ptr<MetricsServer>> MetricsServer::open(const Log& log,
+                                                           const std::string& address) {
+    return Parts::serve(address, [&log] { return log::metric_families(&log); });
+}
+
+Result<std::unique_ptr<MetricsServer>> MetricsServer::open(const RaftLog& raft,
+                                                           const std::string& address) {
+    return Parts::serve(address, [&raft] { return raft::metric_families(raft); });
+}
+
+Result<std::unique_ptr<MetricsServer>> MetricsServer::Parts::serve(
+    const std::string& address, std::function<log::MetricFamilies()> read) {
     if (has_invalid_port(address))
         return fail(Errc::io,
                     "cannot serve metrics at '" + address + "': the port must be 0 to 65535");
     try {
         auto parts = std::make_unique<Parts>();
-        parts->collector = std::make_shared<Collector>(node, std::move(amend));
+        parts->collector = std::make_shared<Collector>(std::move(read));
         parts->exposer = std::make_unique<prometheus::Exposer>(address);
         parts->exposer->RegisterCollectable(parts->collector);
         return std::unique_ptr<MetricsServer>(new MetricsServer(std::move(parts)));

@@ -53,6 +53,14 @@ Result<SegmentsWanted> admit(Log& log, const Index& index, const Batch& batch,
     return SegmentsWanted{4 * bytes / 3 / segment + 1, reserve, log.segments_total() / 4U};
 }
 
+uint64_t live_bytes_max(const Log& log) {
+    const uint64_t present = log.pool_bytes();
+    const uint64_t growth = std::max(present, log.max_pool_bytes()) - present;
+    const uint64_t segments = log.segments_total() + growth / log.segment_bytes();
+    const uint64_t for_entries = segments - std::min(segments, kReserveSegments + kPartialSegments);
+    return for_entries * log.segment_bytes() / 2;
+}
+
 // A release takes a sync, so it waits for several segments. A segment that is still well filled is
 // relocated only if it holds back much more than the live bytes.
 std::optional<Lsn> worth_releasing(const Log& log, const Stream& stream, const Index& index) {

@@ -29,6 +29,10 @@ Result<bool> grow_until(Log& log, uint64_t bytes, const std::function<bool()>& i
 Result<SegmentsWanted> admit(Log& log, const Index& index, const Batch& batch,
                              std::span<const Bytes> records);
 
+// admit() refuses entries beyond about so many live bytes, once the pool has stopped growing. Very
+// large entries lower that limit.
+uint64_t live_bytes_max(const Log& log);
+
 // Returns the LSN up to which the log is worth releasing although it has room. The live items
 // before it are in one segment, or would fit into one.
 std::optional<Lsn> worth_releasing(const Log& log, const Stream& stream, const Index& index);

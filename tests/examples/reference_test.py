@@ -10,7 +10,7 @@ import unittest
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PAGE = (ROOT / "engine/doc/REFERENCE.md").read_text("utf-8")
 HEADERS = ("result.hpp", "log.hpp", "bulk.hpp", "copy.hpp", "mirror.hpp", "node.hpp",
-           "logged_state.hpp", "../../ipc/include/cinnabar/rpc.hpp")
+           "log_metrics.hpp", "logged_state.hpp", "../../ipc/include/cinnabar/rpc.hpp")
 
 
 def code_of(header: str) -> str:

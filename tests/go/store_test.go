@@ -277,3 +277,16 @@ func TestStoresOfGroupsShareAPool(t *testing.T) {
 	refused(t, stores[0].GetLog(30, new(raft.Log)), raftstore.ErrClosed)
 	refused(t, stores[0].DeleteRange(0, math.MaxUint64), raftstore.ErrClosed)
 }
+
+func TestStoreHasMetricsUntilItIsClosed(t *testing.T) {
+	store := open(t, poolPath(t))
+	must(t, store.StoreLogs(entries(1, 3, 1, 20)))
+	text, err := store.MetricsText()
+	must(t, err)
+	if !strings.Contains(text, "\ncinnabar_raft_groups 1\n") {
+		t.Fatalf("the metrics lack the group:\n%s", text)
+	}
+	must(t, store.Close())
+	_, err = store.MetricsText()
+	refused(t, err, raftstore.ErrClosed)
+}

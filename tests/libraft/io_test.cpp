@@ -202,6 +202,16 @@ TEST_F(RaftIo, RefusesOtherValuesInThePool) {
     expect_refusal(RAFT_CORRUPT, "'libraft.vote'");
 }
 
+TEST_F(RaftIo, HasMetrics) {
+    restart();
+    char* text = nullptr;
+    ASSERT_EQ(cnb_libraft_metrics(&backend->io, &text), 0);
+    EXPECT_NE(std::string(text).find("\ncinnabar_raft_live_max_bytes "), std::string::npos);
+    std::free(text);  // NOLINT(cppcoreguidelines-no-malloc)
+    EXPECT_EQ(cnb_libraft_metrics(&backend->io, nullptr), RAFT_INVALID);
+    EXPECT_EQ(cnb_libraft_metrics(nullptr, &text), RAFT_INVALID);
+}
+
 TEST_F(RaftIo, RefusesBadArguments) {
     restart();
     raft_io io = {};

@@ -39,7 +39,7 @@ extern "C" {
 
 // --- versions, errors, handles ------------------------------------------------------------------
 
-#define CNB_ABI_VERSION 15
+#define CNB_ABI_VERSION 16
 // Of the library that runs: it has all that a header of this version or an earlier one names.
 uint32_t cnb_abi_version(void);
 const char* cnb_version(void);  // such as "0.3.0"
@@ -165,6 +165,9 @@ int32_t cnb_log_open(const char* path, const cnb_open_options* options, cnb_log*
 // The sizes, "medium", "streams", "services", "archive", "mirror", and the "report" of its
 // recovery, whose "mirror_error" is null or has a "code" and a "message".
 int32_t cnb_log_info(cnb_log* log, char** json);
+// metrics_text in cinnabar/log_metrics.hpp: Prometheus's text format, for the program's own HTTP
+// server. Free it like the JSON. Since ABI version 16.
+int32_t cnb_log_metrics(cnb_log* log, char** text);
 // Log::check. Damage is no error: it is counted, and listed.
 int32_t cnb_log_check(cnb_log* log, size_t* damaged, char** json);
 // copy_pool and salvage_pool, with their report. `pool_bytes` 0: as the old one.

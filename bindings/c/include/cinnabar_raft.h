@@ -76,6 +76,8 @@ int32_t cnb_raft_get(cnb_raft* raft, uint64_t group, const void* key, size_t key
                      char** value, size_t* length);
 // As cnb_log_info, for the pool.
 int32_t cnb_raft_info(cnb_raft* raft, char** json);
+// As cnb_log_metrics, with the live bytes and their limit. Since ABI version 16.
+int32_t cnb_raft_metrics(cnb_raft* raft, char** text);
 
 #ifdef __cplusplus
 }

@@ -95,6 +95,11 @@ void cnb_libraft_close(struct raft_io* io);
 // It returns RAFT_INVALID if `io` is not from cnb_libraft_init.
 int cnb_libraft_status(struct raft_io* io, const char** message);
 
+// Gives the pool's metrics in Prometheus's text format. The caller frees `*text` with free(). The
+// call can wait for a sync that prepares segments. Errors: RAFT_INVALID (`text` is NULL; `io` is
+// not from cnb_libraft_init; raft_init has not succeeded, or raft_close was called), RAFT_NOMEM.
+int cnb_libraft_metrics(struct raft_io* io, char** text);
+
 #ifdef __cplusplus
 }
 #endif

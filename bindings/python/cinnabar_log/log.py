@@ -107,6 +107,10 @@ class Log(Closing):
         "mirror_error" says why a read-only log uses only one file of a mirrored pool."""
         return dict(json.loads(_native.log_info(self._handle)))
 
+    def metrics_text(self) -> str:
+        """The metrics in Prometheus's text format, for the program's own HTTP server."""
+        return _native.log_metrics(self._handle)
+
     def check(self) -> list[dict[str, Any]]:
         """Verifies every byte that can be, and lists the damage. An entry says whether it is
         "in_mirror", and whether it is "repairable" from the other file."""

@@ -216,6 +216,11 @@ void add_log(py::module_& module) {
         blocking(cnb_log_info, log, &json);
         return take_text(json);
     });
+    module.def("log_metrics", [](const Handle& log) {
+        char* text = nullptr;
+        blocking(cnb_log_metrics, log, &text);
+        return take_text(text);
+    });
     module.def("log_check", [](const Handle& log) {
         char* json = nullptr;
         blocking(cnb_log_check, log, nullptr, &json);

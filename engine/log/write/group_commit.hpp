@@ -36,6 +36,7 @@
 #include <utility>
 
 #include "log/write/commit_delay.hpp"
+#include "log/write/sync_timer.hpp"
 #include "seam/world.hpp"
 
 namespace cinnabar::log {
@@ -92,6 +93,7 @@ class GroupCommit {
     }
 
     bool failed() const { return failed_round_.load(std::memory_order_acquire) != kNoRound; }
+    const SyncTimer& timer() const { return timer_; }
 
     // Adds a range, which is not empty and has been stored completely, to the open round.
     Ticket join(const SyncRange& range) {
@@ -152,7 +154,6 @@ class GroupCommit {
     }
 
   private:
-    using Clock = std::chrono::steady_clock;
     static constexpr uint64_t kNoRound = UINT64_MAX;
     static constexpr uint32_t kAwaitedWritersMax = 4;
 
@@ -244,10 +245,10 @@ class GroupCommit {
             end_round(round);
             return fail(pool_failed_error());
         }
-        const Clock::time_point begin = is_shared ? Clock::now() : Clock::time_point();
+        timer_.begin();
         auto synced = medium_.sync(site, mapping_.load(std::memory_order_acquire) + range.begin,
                                    range.end - range.begin);
-        if (is_shared) delay_.note_sync(Clock::now() - begin);
+        if (const auto time = timer_.end(); is_shared) delay_.note_sync(time);
         if (synced || M::mutant(Mutant::failure_forgotten)) {
             end_round(round);
             return synced;
@@ -305,6 +306,7 @@ class GroupCommit {
     std::atomic<uint32_t> still_asleep_{0};  // Followers of the last finished round.
     Sleepers next_leader_;
     std::array<Sleepers, 2> followers_;
+    SyncTimer timer_;
 };
 
 }  // namespace cinnabar::log

@@ -74,6 +74,7 @@ class PoolMedium {
     Domain domain() const { return medium_.domain(); }
 
     bool failed() const { return group_.failed(); }
+    const SyncTimer& sync_timer() const { return group_.timer(); }
 
     // Whether a stream other than this one has been synced since the open.
     bool has_synced_other_than(uint32_t stream) const {

@@ -140,7 +140,10 @@ static void a_full_log_is_released(void) {
     char* json;
     OK(cnb_log_info(log, &json));
     EXPECT(says(json, "\"services\":[],\"streams\":[]"));
+    OK(cnb_log_metrics(log, &json));
+    EXPECT(says(json, "\ncinnabar_log_failed 0\n"));
     OK(cnb_close(log));
+    FAILS(CLOSED, cnb_log_metrics(log, &json));
 }
 
 static void damage_has_a_position(void) {

@@ -57,6 +57,8 @@ static void a_batch_is_read_back(void) {
     free(groups);
     OK(cnb_raft_info(raft, &text));
     EXPECT(says(text, "\"segment_bytes\":65536"));
+    OK(cnb_raft_metrics(raft, &text));
+    EXPECT(says(text, "\ncinnabar_raft_groups 2\n"));
 
     FAILS(INVALID_ARGUMENT, cnb_raft_write(raft, &(cnb_raft_change){.kind = 6}, 1));
     FAILS(INVALID_ARGUMENT, cnb_raft_write(raft, &(cnb_raft_change){.type = 256, .index = 1}, 1));

@@ -385,3 +385,7 @@ def test_growth_archive_and_restore():
         assert log.archive is None
         pytest.raises(cnb.BelowLowWater, stream.at, lsns[0])
     assert [one.lsn for one in cnb.Log("restored").stream("ore")] == lsns[:2]
+
+
+def test_a_log_has_metrics(log, pool):
+    assert f"\ncinnabar_pool_bytes {pool.stat().st_size}\n" in log.metrics_text()

@@ -1,21 +1,24 @@
-// A node's counters as Prometheus metrics. engine/doc/OPERATING.md lists them. Link
+// The Prometheus metrics of a node, a Log or a RaftLog. engine/doc/OPERATING.md lists them. Link
 // cinnabar::metrics.
 //
 //   auto metrics = MetricsServer::open(*node, "0.0.0.0:9464");
 //
-// Threads: everything may be called from any thread. A scrape reads Node::counters in a thread of
-// the server. Ownership: the node outlives its servers. Nothing here writes to the log.
+// Threads: everything may be called from any thread. A scrape reads the node or the log in a thread
+// of the server. Ownership: destroy a server before its node or log is closed, moved or destroyed.
+// Nothing here writes to the log.
 #pragma once
 
 #include <functional>
 #include <memory>
 #include <string>
 
+#include "cinnabar/log_metrics.hpp"
 #include "cinnabar/node.hpp"
 
 namespace cinnabar {
 
 // Returns the metrics in Prometheus's text format, for a program that has its own HTTP server.
+// log_metrics.hpp has the same for a Log and a RaftLog.
 std::string metrics_text(Node& node);
 
 // Serves the metrics at /metrics, over unauthenticated HTTP, until it is destroyed.
@@ -26,6 +29,9 @@ class MetricsServer {
     // this machine).
     static Result<std::unique_ptr<MetricsServer>> open(
         Node& node, const std::string& address, std::function<void(NodeCounters&)> amend = {});
+    static Result<std::unique_ptr<MetricsServer>> open(const Log& log, const std::string& address);
+    static Result<std::unique_ptr<MetricsServer>> open(const RaftLog& raft,
+                                                       const std::string& address);
     ~MetricsServer();
 
     int port() const;
