@@ -36,6 +36,36 @@ if(TARGET cinnabar_node_program AND TARGET example_editor)
 endif()
 
 if(TARGET cinnabar_node_program)
+    add_library(troubled_disk MODULE troubled_disk.cpp)
+    target_link_libraries(troubled_disk PRIVATE cinnabar_flags)
+    add_executable(filled_log filled_log.cpp)
+    target_link_libraries(filled_log PRIVATE cinnabar::metrics cinnabar_flags cinnabar_unoptimised)
+    add_executable(coordinated_commit coordinated_commit.cpp)
+    target_link_libraries(coordinated_commit PRIVATE cinnabar::rpc cinnabar::services cinnabar_flags
+                                                     cinnabar_unoptimised)
+    set(without_grpc cinnabar_node_program)
+    if(TARGET cinnabar_node_without_grpc)
+        set(without_grpc cinnabar_node_without_grpc)
+        add_dependencies(started_by_tests_cli ${without_grpc})
+    endif()
+    set(programs "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>" "CINNABAR_EXAMPLES="
+                 "NODE_WITHOUT_GRPC=$<TARGET_FILE:${without_grpc}>"
+                 "TROUBLED_DISK=$<TARGET_FILE:troubled_disk>"
+                 "COORDINATED_COMMIT=$<TARGET_FILE:coordinated_commit>"
+                 "FILLED_LOG=$<TARGET_FILE:filled_log>")
+    foreach(name alerts service without_grpc)
+        add_test(NAME integration.${name}
+                 COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py)
+        set_tests_properties(integration.${name} PROPERTIES
+            LABELS integration TIMEOUT 240 SKIP_RETURN_CODE 77 ENVIRONMENT "${programs}")
+        if(CINNABAR_SANITIZE)    # The preloaded library comes before the sanitizer's.
+            set_property(TEST integration.${name} PROPERTY ENVIRONMENT_MODIFICATION
+                         ASAN_OPTIONS=path_list_append:verify_asan_link_order=0)
+        endif()
+    endforeach()
+endif()
+
+if(TARGET cinnabar_node_program AND TARGET cinnabar_ipc)
     add_executable(bank_host bank_host.cpp)
     target_link_libraries(bank_host PRIVATE cinnabar::ipc cinnabar_branches cinnabar_flags
                                             GTest::gtest)

@@ -1,5 +1,7 @@
 """Nodes as processes, for tests: cinnabar serve, and the examples. Each has a socket of its name in
 the test's folder."""
+import contextlib
+import http.client
 import json
 import os
 import pathlib
@@ -10,6 +12,8 @@ from program import PROGRAM, OK, ProgramTest
 
 EXAMPLES = os.environ["CINNABAR_EXAMPLES"]
 CONFIG = 'id = 9\npool = "9.pool"\nlisten = "unix:9"\nplain_text = true\n'
+DIRECT_CONFIG = CONFIG.replace("unix:", "ipc://")
+METRICS = 'metrics = "127.0.0.1:0"\n'
 
 
 class NodesTest(ProgramTest):
@@ -27,10 +31,11 @@ class NodesTest(ProgramTest):
             self.assertLess(time.monotonic(), until, "it has not come to that")
             time.sleep(0.01)
 
-    def start(self, name, *words, crash_at=""):
+    def start(self, name, *words, crash_at="", **variables):
+        environment = {**os.environ, "CINNABAR_CRASH_AT": crash_at, **variables}
         with open(f"{name}.said", "w") as said:
             process = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=said, stderr=said,
-                                       bufsize=0, env={**os.environ, "CINNABAR_CRASH_AT": crash_at})
+                                       bufsize=0, env=environment)
         self.addCleanup(self.kill, process)
         return process
 
@@ -47,12 +52,27 @@ class NodesTest(ProgramTest):
         except AssertionError:
             self.assertIn(text, self.said(name))
 
-    def serve(self, config=CONFIG, **options):
+    def start_serving(self, config, **options):
         pathlib.Path("9.toml").write_text(config)
-        process = self.start(9, self.program, "serve", "--config", "9.toml", "--json", **options)
+        return self.start(9, self.program, "serve", "--config", "9.toml", "--json", **options)
+
+    def serve(self, config=CONFIG, **options):
+        process = self.start_serving(config, **options)
         self.hears(9, "}\n")
         self.served = json.loads(next(line for line in self.said(9).splitlines() if line[0] == "{"))
         return process
+
+    def request(self, port, path):
+        """Returns the status and the body."""
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=20)) as link:
+            link.request("GET", path)
+            response = link.getresponse()
+            return response.status, response.read().decode()
+
+    def metrics(self):
+        lines = self.request(self.served["metrics_port"], "/metrics")[1].splitlines()
+        return {line.split()[0].removeprefix("cinnabar_"): float(line.split()[1])
+                for line in lines if line.startswith("cinnabar_")}
 
     def server(self, name, *words, **options):
         process = self.start(name, *words, **options)

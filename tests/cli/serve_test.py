@@ -1,25 +1,15 @@
 """cinnabar serve: its file, its metrics, its end, and whom it obeys."""
-import http.client
 import json
 import pathlib
+import signal
 import subprocess
 import unittest
 
-from nodes import CONFIG, EXAMPLES, NodesTest
+from nodes import CONFIG, EXAMPLES, METRICS, NodesTest
 from program import IO, LOCKED, USAGE
-
-METRICS = 'metrics = "127.0.0.1:0"\n'
 
 
 class Serve(NodesTest):
-    def metrics(self):
-        connection = http.client.HTTPConnection("127.0.0.1", self.served["metrics_port"])
-        self.addCleanup(connection.close)
-        connection.request("GET", "/metrics")
-        lines = connection.getresponse().read().decode().splitlines()
-        return {line.split()[0].removeprefix("cinnabar_"): float(line.split()[1])
-                for line in lines if line.startswith("cinnabar_")}
-
     def test_it_coordinates_counts_and_drains_before_it_ends(self):
         self.windows()
         self.file_server(2)
@@ -36,6 +26,7 @@ class Serve(NodesTest):
         self.assertEqual(now['commit_seconds_bucket{le="+Inf"}'], now["commit_seconds_count"])
         node.terminate()
         self.soon(lambda: self.metrics()["draining"])
+        node.send_signal(signal.SIGHUP)  # It does not count as the second signal.
         editor.communicate(b"\n")
         self.assertEqual((editor.returncode, node.wait(20)), (0, 0))
         self.hears(9, "drained")

@@ -7,7 +7,7 @@ add_subdirectory(cinnabar)
 add_subdirectory(preload)
 add_subdirectory(crash)
 add_subdirectory(simulate)
-if(TARGET cinnabar_ipc AND SERVE_FOUND)
+if(TARGET cinnabar_rpc AND SERVE_FOUND)
     add_subdirectory(node)
 endif()
 

@@ -3,21 +3,15 @@
 #include "ipc/grpc/credentials.hpp"
 #include "ipc/headroom.hpp"
 #include "ipc/operator.grpc.pb.h"
-#include "ipc/session/address.hpp"
-#include "ipc/session/direct_orders.hpp"
 #include "ipc/session/remote_orders.hpp"
 
 namespace cinnabar::ipc {
 
-Result<std::string> send_order(const std::string& address, const std::string& name,
-                               const GrpcOptions& options, const Order& order,
-                               std::chrono::milliseconds time) {
-    const auto trust = Trust::make(options);
-    if (!trust) return fail(trust.error());
-    if (auto right = trust->check_address(address); !right) return fail(right.error());
-    if (is_direct(address)) return send_direct_order(address, name, *trust, order, time);
+Result<std::string> send_grpc_order(const std::string& address, const std::string& name,
+                                    const Trust& trust, const Order& order,
+                                    std::chrono::milliseconds time) {
     if (auto enough = check_headroom(); !enough) return fail(std::move(enough.error()));
-    const Credentials credentials(*trust);
+    const Credentials credentials(trust);
     grpc::ChannelArguments arguments;
     arguments.SetMaxReceiveMessageSize(-1);  // a list is as long as it is
     arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
@@ -30,8 +24,8 @@ Result<std::string> send_order(const std::string& address, const std::string& na
         return fail(Errc::unavailable,
                     "no node answers at '" + address + "' (" + status.error_message() +
                         "): check that it is running and that it accepts " +
-                        (options.plain_text ? "plain text"
-                                            : "this certificate, and that it matches --expect"));
+                        (trust.is_plain() ? "plain text"
+                                          : "this certificate, and that it matches --expect"));
     if (answer.error() != 0) return fail(static_cast<Errc>(answer.error()), answer.text());
     return answer.text();
 }

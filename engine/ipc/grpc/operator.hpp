@@ -1,19 +1,18 @@
-// Sends an operator's order to a node, on any link.
+// Sends an operator's order to a node over gRPC. This header needs none of gRPC's.
 #pragma once
 
 #include <chrono>
 #include <string>
 
-#include "ipc/grpc/credentials.hpp"
 #include "ipc/session/orders.hpp"
+#include "ipc/tls/trust.hpp"
 
 namespace cinnabar::ipc {
 
-// `name`: who must answer there, as in mismatch_of().
-// Errors: as obey(), Trust::make and check_address; permission; unavailable (no answer: the order
-// may have been obeyed or not).
-Result<std::string> send_order(const std::string& address, const std::string& name,
-                               const GrpcOptions& options, const Order& order,
-                               std::chrono::milliseconds time);
+// `trust` has accepted the address. `name` is the identity that must answer, as in mismatch_of().
+// Errors: as obey(); permission; unavailable (no answer: the order may have been obeyed or not).
+Result<std::string> send_grpc_order(const std::string& address, const std::string& name,
+                                    const Trust& trust, const Order& order,
+                                    std::chrono::milliseconds time);
 
 }  // namespace cinnabar::ipc

@@ -110,12 +110,15 @@ def test_two_nodes_recover_from_a_kill(start):
         subprocess.run(["cinnabar", "check", pool], check=True)
 
 
-def test_a_coordinator_recovers_from_a_kill(start, pool):
+@pytest.mark.parametrize("scheme", ["tcp://", ""])
+def test_a_coordinator_recovers_from_a_kill(start, pool, build, scheme):
     if not shutil.which("cinnabar-node"):
         pytest.skip("this build lacks cinnabar serve")
+    if not scheme and not (build / "engine/ipc/libcinnabar_ipc.a").exists():
+        pytest.skip("this build lacks gRPC")
     pool.with_name("node.toml").write_text(
-        'id = 9\npool = "pool"\nlisten = "127.0.0.1:0"\nmetrics = "127.0.0.1:0"\n'
-        'plain_text = true\n')
+        f'id = 9\npool = "pool"\nlisten = "{scheme}127.0.0.1:0"\nmetrics = "127.0.0.1:0"\n'
+        'health = "127.0.0.1:0"\nplain_text = true\n')
     for stop, code in (signal.SIGKILL, -signal.SIGKILL), (signal.SIGTERM, 0):
         node = start("cinnabar", "serve", "--config", "node.toml", "--json")
         assert b"address" in node.stdout.readline()

@@ -4,7 +4,11 @@
 
 #include <algorithm>
 #include <fstream>
+#include <sstream>
 
+#include "base/escape.hpp"
+#include "grpc_support.hpp"
+#include "ipc/session/address.hpp"
 #include "user_text.hpp"
 
 namespace cinnabar::tool {
@@ -57,7 +61,7 @@ class Section {
         return all;
     }
     // Each entry is an address, or a table with an address and the identity expected there.
-    void read_peers(std::string_view key, GrpcOptions& calls) const {
+    void read_peers(std::string_view key, RpcOptions& calls) const {
         if (!table_.contains(key)) return;
         const std::string wanted = "must be a list of strings, or of {address = ..., expect = ...}";
         if (!table_[key].is_array()) wrong(key, wanted);
@@ -106,15 +110,47 @@ EtcdOptions etcd_of(const Section& table, const std::filesystem::path& folder) {
     return etcd;
 }
 
+spdlog::level::level_enum log_level_of(const Section& top) {
+    const std::string level = trimmed(top.text("log_level", "info"));
+    if (level == "info") return spdlog::level::info;
+    if (level == "warning") return spdlog::level::warn;
+    if (level == "error") return spdlog::level::err;
+    top.wrong("log_level", R"(must be "info", "warning" or "error")");
+}
+
+// The node would refuse `listen` only after it has begun an incarnation.
+void refuse_what_needs_grpc(const Section& top, const ServeConfig& config) {
+    const auto check = [&](std::string_view key, const std::string& address) {
+        if (ipc::is_direct(address)) return;
+        top.wrong(key, ("has the address " + in_quotes(address) + ": it ")
+                           .append(kNeedsGrpc)
+                           .append(kUseDirectLink));
+    };
+    check("listen", config.listen);
+    for (const std::string& peer : config.calls.peers) check("peers", peer);
+    if (config.calls.etcd) top.wrong("etcd", std::string(kNeedsGrpc));
+}
+
+std::string fixed_keys_of(toml::table table) {
+    table.erase("log_level");
+    std::ostringstream text;
+    text << table;
+    return text.str();
+}
+
 ServeConfig config_of(const toml::table& table, const std::filesystem::path& folder) {
-    const Section top(
-        table, {"id", "pool", "listen", "peers", "peers_only", "plain_text", "metrics", "emulate",
-                "drain_s", "certificates", "limits", "etcd", "ucx_transports"});
+    const Section top(table, {"id", "pool", "listen", "peers", "peers_only", "plain_text",
+                              "metrics", "emulate", "drain_s", "certificates", "limits", "etcd",
+                              "ucx_transports", "health", "log_level"});
     ServeConfig config;
     config.node.id = {top.number("id", 1, NodeId::kWithoutLog - 1)};
     config.pool = folder / top.text("pool");
     config.listen = trimmed(top.text("listen"));
     config.metrics = trimmed(top.text("metrics", ""));
+    config.health = trimmed(top.text("health", ""));
+    if (config.health == config.metrics && !config.health.empty() && !config.health.ends_with(":0"))
+        top.wrong("health", "needs another port than 'metrics'");
+    config.log_level = log_level_of(top);
     config.drain = std::chrono::seconds(top.number("drain_s", 0, 86'400, 10));
     const std::string emulate = trimmed(top.text("emulate", "no"));
     if (emulate == "cache_line")
@@ -142,6 +178,8 @@ ServeConfig config_of(const toml::table& table, const std::filesystem::path& fol
     if (const auto etcd = top.section(
             "etcd", {"endpoints", "prefix", "authority", "certificate", "key", "timeout_ms"}))
         config.calls.etcd = etcd_of(*etcd, folder);
+    if (!has_grpc()) refuse_what_needs_grpc(top, config);
+    config.fixed_keys = fixed_keys_of(table);
     return config;
 }
 

@@ -1,10 +1,12 @@
 // The file of `cinnabar serve`, TOML. engine/doc/OPERATING.md has its keys.
 #pragma once
 
+#include <spdlog/common.h>
+
 #include <chrono>
 #include <string>
 
-#include "cinnabar/grpc.hpp"
+#include "cinnabar/rpc_options.hpp"
 
 namespace cinnabar::tool {
 
@@ -12,9 +14,12 @@ struct ServeConfig {
     std::string pool;
     std::string listen;
     std::string metrics;  // empty: none
+    std::string health;   // empty: none
     std::chrono::seconds drain{0};
+    spdlog::level::level_enum log_level = spdlog::level::info;
     NodeOptions node;
-    GrpcOptions calls;
+    RpcOptions calls;
+    std::string fixed_keys;  // All keys that a reload cannot change, as normalised text.
 };
 
 // Files are found from the folder of this one. Errors: not_found; invalid_argument, with the line.

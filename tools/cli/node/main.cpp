@@ -2,6 +2,7 @@
 #include <csignal>
 
 #include "cinnabar/bus_error.hpp"
+#include "journal.hpp"
 #include "node_verbs.hpp"
 #include "nodes/nodes_bench.hpp"
 #include "usage.hpp"
@@ -12,6 +13,7 @@ int main(int argc, char** argv) {
     std::signal(SIGXFSZ, SIG_IGN);  // an error with a sentence, not the end
     if (argc > 1 && argv[1] == cinnabar::bench::kActorVerb)
         return cinnabar::bench::actor_main({argv + 2, argv + argc});
+    if (argc > 1 && std::string_view(argv[1]) == "serve") tool::mark_other_lines_as_errors();
     CLI::App program("Run, inspect and benchmark transaction nodes", "cinnabar");
     program.footer("Exit codes: see cinnabar --help.\n");
     program.require_subcommand(1);

@@ -1,4 +1,4 @@
-// The verbs that speak gRPC, as verbs.hpp has the others.
+// The verbs that run or reach a node. verbs.hpp has the others.
 #pragma once
 
 #include "verbs.hpp"

@@ -1,59 +1,39 @@
 // cinnabar serve --config FILE: a node without services, which coordinates for others.
-#include <grpc/support/log.h>
-#include <spdlog/sinks/stdout_color_sinks.h>
-#include <spdlog/spdlog.h>
-
 #include <atomic>
 #include <csignal>
 #include <memory>
 
 #include "base/escape.hpp"
 #include "cinnabar/metrics.hpp"
+#include "cinnabar/rpc.hpp"
 #include "config.hpp"
+#include "grpc_support.hpp"
+#include "journal.hpp"
+#include "node_health.hpp"
 #include "node_verbs.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
+#include "service_manager.hpp"
 
 namespace cinnabar::tool {
 
 namespace {
 
-// Never destroyed: threads of gRPC outlive main().
-spdlog::logger& journal() {
-    static auto* const logger =
-        new spdlog::logger("", std::make_shared<spdlog::sinks::stderr_color_sink_mt>());
-    return *logger;
-}
+// After the drain, the node sends its last messages and closes its pool.
+constexpr std::chrono::seconds kTimeToClose{60};
 
-// Who has no certificate of the authority never comes as far as the node: gRPC's own log line is
-// all that tells of him.
-std::atomic<uint64_t> failed_handshakes = 0;
-void hear_grpc(gpr_log_func_args* line) {
-    static std::atomic<std::time_t> last_told = 0;
-    // Certificates name nodes, not hosts.
-    if (std::string_view(line->message).starts_with("No match found for server name")) return;
-    const bool is_handshake = std::string_view(line->message).starts_with("Handshake failed");
-    failed_handshakes += is_handshake;
-    const std::time_t now = std::time(nullptr);
-    if (!is_handshake || last_told.exchange(now) != now)
-        journal().warn("gRPC: {}", inert(line->message));
-}
-
-// Before any thread is there, which would take them.
-sigset_t hold_stop_signals() {
+sigset_t signal_set(std::initializer_list<int> numbers) {
     sigset_t signals;
     ::sigemptyset(&signals);
-    for (const int signal : {SIGINT, SIGTERM}) ::sigaddset(&signals, signal);
-    ::pthread_sigmask(SIG_BLOCK, &signals, nullptr);
+    for (const int number : numbers) ::sigaddset(&signals, number);
     return signals;
 }
 
-// A second signal ends the waiting.
-void drain_when_told(Node& node, const sigset_t& signals, std::chrono::seconds time) {
-    int signal = 0;
-    ::sigwait(&signals, &signal);
+// A second SIGINT or SIGTERM ends the waiting. A SIGHUP stays blocked.
+void drain(Node& node, std::chrono::seconds time) {
     journal().info("shutdown requested: draining for at most {} s", time.count());
     const auto until = std::chrono::steady_clock::now() + time;
+    const sigset_t signals = signal_set({SIGINT, SIGTERM});
     const timespec a_while{.tv_sec = 0, .tv_nsec = 20'000'000};
     while (!node.drain({}))
         if (std::chrono::steady_clock::now() >= until ||
@@ -65,17 +45,38 @@ void drain_when_told(Node& node, const sigset_t& signals, std::chrono::seconds t
     journal().info("drained");
 }
 
+Result<std::unique_ptr<MetricsServer>> serve_metrics(Node& node, const std::string& address) {
+    if (address.empty()) return nullptr;
+    return MetricsServer::open(node, address, [](NodeCounters& counters) {
+        counters.refused["handshake"] = failed_grpc_handshakes();
+    });
+}
+
+Result<std::unique_ptr<HealthServer>> serve_health(NodeHealth& health, const std::string& address) {
+    if (address.empty()) return nullptr;
+    auto server =
+        HealthServer::open(address, [&health](Probe probe) { return health.check(probe); });
+    if (server) journal().info("health at port {}, /health and /ready", (*server)->port());
+    return server;
+}
+
 struct Serve {
     std::string file;
     bool restored = false;
     bool json = false;
 
     Result<void> run() const {
+        // Threads inherit the mask, so only this one takes the signals, when the node is ready.
+        const sigset_t signals = signal_set({SIGHUP, SIGINT, SIGTERM});
+        ::pthread_sigmask(SIG_BLOCK, &signals, nullptr);
+        std::signal(SIGPIPE, SIG_IGN);  // The node outlives the reader of its log.
         auto config = read_config(file);
         if (!config) return fail(config.error());
-        const sigset_t signals = hold_stop_signals();
-        std::signal(SIGPIPE, SIG_IGN);  // who read its log is gone: others still need it
-        gpr_set_log_function(hear_grpc);
+        journal().set_level(config->log_level);
+        capture_grpc_log();
+        NodeHealth health;
+        const auto probes = serve_health(health, config->health);
+        if (!probes) return fail(probes.error());
         config->node.restored = restored;
         std::atomic<uint64_t> alarms = 0;
         config->node.on_alarm = [&](const std::string& what) {
@@ -83,22 +84,31 @@ struct Serve {
             journal().error("{}", inert(what));
         };
         config->node.on_notice = [](const std::string& what) { journal().info("{}", inert(what)); };
-        auto opened = GrpcNode::open(config->pool, config->node, config->calls);
+        auto opened = RpcNode::open(config->pool, config->node, config->calls);
         if (!opened) return fail(opened.error());
         Node& node = (*opened)->node();
-        const auto add_handshakes = [](NodeCounters& counters) {
-            counters.refused["handshake"] = failed_handshakes;
-        };
-        auto metrics = config->metrics.empty()
-                           ? std::unique_ptr<MetricsServer>()
-                           : MetricsServer::open(node, config->metrics, add_handshakes);
+        auto metrics = serve_metrics(node, config->metrics);
         if (!metrics) return fail(metrics.error());
-        const auto port = (*opened)->rpc().serve(config->listen);
+        const auto port = (*opened)->serve(config->listen);
         if (!port) return fail(port.error());
         if (config->listen.ends_with(":0"))
             config->listen.replace(config->listen.size() - 1, 1, std::to_string(*port));
-        announce(node, config->listen, *metrics ? (*metrics)->port() : 0);
-        drain_when_told(node, signals, config->drain);
+        {
+            const NodeHealth::Serving serving(health, node);
+            const std::string status =
+                "node " + text_of(node.life()) + " serves at " + config->listen;
+            journal().info("{}; {}", inert(status), node.log()->medium().sentence());
+            announce(node, config->listen, *metrics ? (*metrics)->port() : 0,
+                     *probes ? (*probes)->port() : 0);
+            notify_ready(status);
+            for (int signal = 0; ::sigwait(&signals, &signal) == 0 && signal == SIGHUP;) {
+                notify_reloading();
+                reload(*config);
+                notify_ready(status);
+            }
+            notify_stopping("draining", config->drain + kTimeToClose);
+            drain(node, config->drain);
+        }
         metrics->reset();
         const uint64_t before_close = alarms;
         opened->reset();
@@ -106,17 +116,29 @@ struct Serve {
         return fail(Errc::io, "the node did not close cleanly: see the error above");
     }
 
-    void announce(const Node& node, const std::string& address, int metrics_port) const {
-        journal().info("node {} serves at {}; {}", text_of(node.life()), address,
-                       node.log()->medium().sentence());
+    void announce(const Node& node, const std::string& address, int metrics_port,
+                  int health_port) const {
         if (metrics_port != 0) journal().info("metrics at port {}, /metrics", metrics_port);
         if (!json) return;
         Json out = document(*node.log());
         out["life"] = text_of(node.life());
         out["address"] = address;
         out["metrics_port"] = metrics_port;
+        out["health_port"] = health_port;
         put_json(out);
         (void)flush_output();
+    }
+
+    void reload(const ServeConfig& running) const {
+        const auto config = read_config(file);
+        if (!config)
+            return journal().error("{}; the node keeps its settings",
+                                   inert(config.error().message));
+        journal().set_level(config->log_level);
+        journal().info("reloaded log_level from {}", in_quotes(file));
+        if (config->fixed_keys != running.fixed_keys)
+            journal().warn("{} has other changes than log_level; restart the node to apply them",
+                           in_quotes(file));
     }
 };
 
@@ -130,8 +152,10 @@ void add_serve(CLI::App& program, Chosen& chosen) {
         "A minimal FILE, for a pool made by cinnabar create:\n"
         "  id = 1\n"
         "  pool = \"node.pool\"\n"
-        "  listen = \"localhost:7000\"\n"
-        "  plain_text = true\n");
+        "  listen = \"tcp://localhost:7000\"\n"
+        "  plain_text = true\n"
+        "\n"
+        "SIGHUP reloads log_level from FILE.\n");
     auto verb = std::make_shared<Serve>();
     app->add_option("--config", verb->file, "TOML")->required()->type_name("FILE");
     app->add_flag("--restored", verb->restored,

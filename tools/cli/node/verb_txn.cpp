@@ -4,6 +4,8 @@
 
 #include "ipc/etcd/registration.hpp"
 #include "ipc/grpc/operator.hpp"
+#include "ipc/session/address.hpp"
+#include "ipc/session/direct_orders.hpp"
 #include "node/opening.hpp"
 #include "node_verbs.hpp"
 #include "option_checks.hpp"
@@ -49,10 +51,15 @@ struct Target {
             (plain_text || !(expected.starts_with("node") || expected.starts_with("client"))))
             return fail(Errc::invalid_argument,
                         "--expect needs certificates, and a name such as node/9 or client/NAME");
-        GrpcOptions options{.plain_text = plain_text};
+        RpcOptions options{.plain_text = plain_text};
         if (!plain_text) options.certificates = certificates;
-        return ipc::send_order(addresses.front(), expected.empty() ? "node" : expected, options,
-                               order, std::chrono::seconds(timeout_s));
+        const auto trust = ipc::Trust::make(options);
+        if (!trust) return fail(trust.error());
+        const std::string& address = addresses.front();
+        if (auto right = trust->check_address(address); !right) return fail(right.error());
+        const auto send = ipc::is_direct(address) ? ipc::send_direct_order : ipc::send_grpc_order;
+        return send(address, expected.empty() ? "node" : expected, *trust, order,
+                    std::chrono::seconds(timeout_s));
     }
 
     // The state of a running node is in its memory, so its pool is refused even for a query.
