@@ -67,9 +67,9 @@ void puts_in_flight(benchmark::State& state) {
     against_blocking(state, open_table);
 }
 
-void in_rounds(benchmark::internal::Benchmark* benchmark) {
+constexpr auto in_rounds = [](auto* benchmark) {
     benchmark->Iterations(15)->UseRealTime()->Unit(benchmark::kMillisecond);
-}
+};
 BENCHMARK(forced_append_against_synced_put)
     ->ArgName("writers")
     ->Arg(1)

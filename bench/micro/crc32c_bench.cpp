@@ -69,10 +69,10 @@ void read_only(benchmark::State& state) {
     state.SetBytesProcessed(state.iterations() * static_cast<int64_t>(frame_bytes));
 }
 
-void frame_sizes(benchmark::internal::Benchmark* bench) {
+constexpr auto frame_sizes = [](auto* bench) {
     for (int64_t area : {int64_t{kHotBytes}, int64_t{kColdBytes}})
         for (int64_t frame : {64, 128, 192, 256, 320, 512, 1024, 4096}) bench->Args({frame, area});
-}
+};
 
 BENCHMARK(read_only)->Apply(frame_sizes);
 BENCHMARK_CAPTURE(sum_frames, instruction, Crc32cPath::instruction)->Apply(frame_sizes);

@@ -141,10 +141,10 @@ void store_frame_to_floor(benchmark::State& state, Crc32cPath path) {
     });
 }
 
-void stored_frame_sizes(benchmark::internal::Benchmark* bench) {
+constexpr auto stored_frame_sizes = [](auto* bench) {
     bench->UseManualTime()->Iterations(200)->Unit(benchmark::kMicrosecond);
     for (int64_t frame : {64, 128, 192, 256, 512, 1024, 4096, 16384, 65536}) bench->Arg(frame);
-}
+};
 
 BENCHMARK_CAPTURE(store_frame_to_floor, fold512, Crc32cPath::fold512)->Apply(stored_frame_sizes);
 BENCHMARK_CAPTURE(store_frame_to_floor, fold256, Crc32cPath::fold256)->Apply(stored_frame_sizes);

@@ -39,7 +39,7 @@ if(TARGET cinnabar_c_rpc_objects)
     target_link_libraries(cinnabar_python_plugin
         PRIVATE $<TARGET_FILE:cinnabar_rpc> PkgConfig::CINNABAR_RPC)
     if(CINNABAR_SHARED_LIBS)
-        target_link_libraries(cinnabar_python_plugin PRIVATE cinnabar::node)
+        target_link_libraries(cinnabar_python_plugin PRIVATE cinnabar::services)
         set_property(TARGET cinnabar_python_plugin
                      APPEND PROPERTY INSTALL_RPATH ${CMAKE_INSTALL_RPATH})
     else()
