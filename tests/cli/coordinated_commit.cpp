@@ -14,7 +14,7 @@ struct Discarded final : cinnabar::LoggedState {
 }  // namespace
 
 int main(int argc, char** argv) {  // NOLINT(bugprone-exception-escape)
-    using namespace cinnabar;  // NOLINT(google-build-using-namespace)
+    using namespace cinnabar;      // NOLINT(google-build-using-namespace)
     if (argc != 3) return 1;
     const std::string coordinator = argv[2];
     (void)Log::create(argv[1], {.pool_bytes = 32 << 20});  // It may exist already.

@@ -20,7 +20,7 @@ int serve(const Served& served) {
 }  // namespace
 
 int main(int argc, char** argv) {  // NOLINT(bugprone-exception-escape)
-    using namespace cinnabar;  // NOLINT(google-build-using-namespace)
+    using namespace cinnabar;      // NOLINT(google-build-using-namespace)
     if (argc != 4) return 1;
     const uint64_t records = std::strtoull(argv[3], nullptr, 10);
     const std::string data(8000, 'x');

@@ -38,7 +38,8 @@ class SmallProject(unittest.TestCase):
 class Selection(SmallProject):
     """Each module has a target that leaves a file. Each test notes that it has run, and how."""
 
-    MODULES = {"node": ["node.a"], "node_new": ["new.a"], "commit": ["commit.a"],
+    MODULES = {"toolchain": ["toolchain.a"],
+               "node": ["node.a"], "node_new": ["new.a"], "commit": ["commit.a"],
                "bindings": ["bindings.a"],
                "crashkit/sim": ["sim.a"], "crashkit/directory": ["directory.a"], "fuzz": ["fuzz.a"],
                "dax": ["dax.a", "dax.ext4.a", "dax.xfs.a"], "release": ["release.a"],
@@ -96,7 +97,7 @@ class Selection(SmallProject):
         self.assertEqual(self.ran(), sorted(
             [f"{test}:1" for test in plain]
             + [f"{test}:address,undefined" for test in plain
-               if not test.startswith(("dax", "packaging", "release"))]
+               if not test.startswith(("dax", "packaging", "release", "toolchain"))]
             + ["node.a:thread", "fuzz.a:fuzzer-no-link,address,undefined"]))
         self.assertRegex(said, r"== the slowest tests\n( +[\d.]+ s  \S+\n){10}\d+ passed")
         manual = (TOOLS.parent / "engine/doc/internals/TESTING.md").read_text()

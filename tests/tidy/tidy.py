@@ -19,7 +19,7 @@ HEADERLESS = {"LICENSE", ".clang-format", ".clang-tidy", ".editorconfig", ".giti
 ONLY_IN = (
     (r"\b_mm\d*_(stream|sfence|clwb|clflush)\w*|\b__builtin_ia32_(?!pause\b|rdtsc)\w*"
      r"|\basm\b(?!/)", ("engine/medium", "engine/verify/log", "bench", "tests",
-                   "bindings/examples/sorted_node.c",
+                   "bindings/examples/sorted_node.c", "engine/base/new_handler_chain.cpp",
                    "tools/cli/preload/instructions/registers.cpp"),
      "stores, flushes and fences by instruction belong to engine/medium"),
     (r"\b_mm\d*_(?!pause\b)\w+", ("engine/base", "engine/medium", "bench", "tests",

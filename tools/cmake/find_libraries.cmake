@@ -64,8 +64,8 @@ function(cinnabar_find_module PREFIX MODULE)
     set(targets "${targets}" PARENT_SCOPE)
 endfunction()
 
-# cinnabar_find_libraries(PREFIX module...) sets PREFIX_FOUND, and makes the target PkgConfig::PREFIX.
-# A user of one library may link PREFIX_LINK_LIBRARIES instead.
+# cinnabar_find_libraries(PREFIX module...) sets PREFIX_FOUND, and makes the target
+# PkgConfig::PREFIX. A user of one library may link PREFIX_LINK_LIBRARIES instead.
 function(cinnabar_find_libraries PREFIX)
     set(scope "")
     if(CMAKE_FIND_PACKAGE_TARGETS_GLOBAL)
