@@ -19,6 +19,9 @@ namespace {
 // A multiple of every page size and block size.
 constexpr uint64_t kAlignmentBytes = uint64_t{64} << 10;
 
+// With pages of 4 KiB, no folio of the page cache is larger.
+constexpr uint64_t kFolioBytesMax = uint64_t{2} << 20;
+
 struct alignas(kAlignmentBytes) Piece {
     std::array<std::byte, 4 * kAlignmentBytes> bytes;
 };
@@ -87,8 +90,10 @@ class Rewriter {
             if (file_.read(at, cached) != cached.size()) {
                 if (auto done = rewrite_page_by_page(at, at + cached.size(), which); !done)
                     return done;
-            } else if (which == Which::all || !is_on_device(at, cached)) {
+            } else if (which == Which::all) {
                 if (auto done = write(at, cached); !done) return done;
+            } else if (!is_on_device(at, cached)) {
+                if (auto done = write_with_neighbours(at, cached); !done) return done;
             }
         }
         return {};
@@ -131,6 +136,23 @@ class Rewriter {
         for (uint64_t at = begin; end - begin > system_page_bytes() && at < end;
              at += system_page_bytes())
             if (auto done = rewrite(at, at + 1, which); !done) return done;
+        return {};
+    }
+
+    // A direct write drops a whole folio, whose other pages may have failed too. So they are read
+    // before it, and rewritten if they differ.
+    Result<void> write_with_neighbours(uint64_t offset, Bytes bytes) {
+        const uint64_t begin = offset / kFolioBytesMax * kFolioBytesMax;
+        const uint64_t end = ((offset + bytes.size() - 1) / kFolioBytesMax + 1) * kFolioBytesMax;
+        const uint64_t length = std::min(end, file_bytes_) - begin;
+        std::vector<Piece> pieces((end - begin) / sizeof(Piece));
+        const auto around = std::as_writable_bytes(std::span(pieces)).first(length);
+        if (file_.read(begin, around) != length) return write(offset, bytes);
+        for (uint64_t at = 0; at < length; at += sizeof(Piece)) {
+            const Bytes piece = around.subspan(at, std::min(sizeof(Piece), length - at));
+            if (is_on_device(begin + at, piece)) continue;
+            if (auto done = write(begin + at, piece); !done) return done;
+        }
         return {};
     }
 

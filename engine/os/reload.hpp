@@ -30,7 +30,7 @@ class Reload {
     static Result<std::unique_ptr<Reload>> begin(const File& file);
 
     // Afterwards all that the range shows is durable. Any thread may call it, while no other call
-    // uses the descriptor or stores to the range. Errors: as begin().
+    // uses the descriptor or stores to the file. Errors: as begin().
     Result<void> settle(ByteRange range);
 
   private:

@@ -601,14 +601,15 @@ TEST_P(DiskErrors, ARestartNoticesFailedPagesThatAloneAreMapped) {
 
 // The durable LSNs of an emulated run say nothing about the device.
 TEST_P(DiskErrors, ARestartAfterAnEmulatedRunRewritesOldSegmentsToo) {
-    create();
+    must(Log::create(pool(), {.pool_bytes = 40 * kMegabyte}));
+    remount();  // The faults of the next run read ahead, into large folios.
     Lsn last;
     {
         OpenOptions emulated;
         emulated.emulate = Emulate::cache_line;
         Log log = must(Log::open(pool(), emulated));
-        Stream stream = must(log.stream("s"));
-        last = append_patterns(stream, 100, 300, 8000).back();
+        Stream stream = must(log.add_stream("s", Writers::one));
+        last = append_patterns(stream, 0, 2500, 8000).back();
     }
     map_as_a_reader(pool());
     reject_writes();
