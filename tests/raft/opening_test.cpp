@@ -266,6 +266,9 @@ TEST_F(RaftOpening, NoPoolIsCreatedBesideItsMirror) {
 }
 
 TEST_F(RaftOpening, ASearchForTheMirrorThatFailsCreatesNoPool) {
+#ifdef __SANITIZE_ADDRESS__
+    GTEST_SKIP() << "UndefinedBehaviorSanitizer needs a pipe to check a virtual call";
+#endif
     options_.open.emulate = Emulate::no;
     close();
     must(set_mirror(path_, folder_ / "mirror"));
