@@ -5,11 +5,14 @@
 
 #include "base/memory_shortage.hpp"
 #include "base/system_page.hpp"
+#include "os/cache_drops.hpp"
 #include "os/file.hpp"
 #include "os/file_system.hpp"
 #include "os/thread.hpp"
 
 namespace cinnabar::os {
+
+constinit std::atomic<uint64_t> cache_drops = 0;
 
 namespace {
 
@@ -98,8 +101,10 @@ Result<void> SyncOwner::write_back(ByteRange range) {
 void SyncOwner::drop_cache(ByteRange range) {
     const WritablePages::Exclusion no_stores(writable_pages_,
                                              range.length_bytes == 0 ? kWholeFile : range);
+    ++cache_drops;
     ::posix_fadvise(of_write_backs_->descriptor, static_cast<off_t>(range.offset_bytes),
                     static_cast<off_t>(range.length_bytes), POSIX_FADV_DONTNEED);
+    ++cache_drops;
 }
 
 Result<void> SyncOwner::sync_past_old_errors() {

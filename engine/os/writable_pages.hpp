@@ -14,6 +14,7 @@
 #include <mutex>
 
 #include "base/spinning_mutex.hpp"
+#include "cinnabar/result.hpp"
 #include "cinnabar/types.hpp"
 
 namespace cinnabar::os {

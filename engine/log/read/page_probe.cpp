@@ -4,6 +4,7 @@
 #include <ctime>
 
 #include "format/codec.hpp"
+#include "os/cache_drops.hpp"
 #include "os/mapping.hpp"
 
 namespace cinnabar::log {
@@ -18,12 +19,14 @@ constexpr int kTickBits = 24;
 constexpr uint64_t kTickMask = (uint64_t{1} << kTickBits) - 1;
 
 // A probe holds within its tick of 8 ms. The kernel reclaims a page that was used so recently only
-// under heavy pressure. This clock takes a quarter of the time of the precise one.
+// under heavy pressure, but the writer drops large folios, and that begins another tick. This clock
+// takes a quarter of the time of the precise one.
 uint64_t present_tick() {
     timespec now = {};
     ::clock_gettime(CLOCK_MONOTONIC_COARSE, &now);
-    return (static_cast<uint64_t>(now.tv_sec) << 7 | static_cast<uint64_t>(now.tv_nsec) >> 23) &
-           kTickMask;
+    const uint64_t time =
+        static_cast<uint64_t>(now.tv_sec) << 7 | static_cast<uint64_t>(now.tv_nsec) >> 23;
+    return (time + os::cache_drops.load(std::memory_order_relaxed)) & kTickMask;
 }
 
 uint64_t address_of(const std::byte* byte) {
