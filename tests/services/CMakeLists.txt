@@ -5,7 +5,7 @@ cinnabar_test(services SOURCES locks_test.cpp logged_state_test.cpp files_test.c
               LIBRARIES services UNOPTIMISED TIMEOUT 1200 FULL "*Mutant.*")
 target_include_directories(test_services PRIVATE ${PROJECT_SOURCE_DIR}/bindings)
 target_link_options(test_services PRIVATE LINKER:--wrap=fsync,--wrap=renameat
-                    LINKER:--wrap=posix_fallocate)
+                    LINKER:--wrap=fdatasync,--wrap=posix_fallocate)
 if(TARGET cinnabar_crash_directory AND NOT CINNABAR_SANITIZE)
     target_sources(test_services PRIVATE power_failure_test.cpp files_crash_test.cpp
                    memory_crash_test.cpp heap_crash_test.cpp)
@@ -14,7 +14,7 @@ if(TARGET cinnabar_crash_directory AND NOT CINNABAR_SANITIZE)
     set(force _ZN8cinnabar7Service5forceENS_3LsnE)
     target_compile_definitions(test_services PRIVATE APPEND_COMMITTED="${append_committed}"
                                FORCE="${force}")
-    target_link_options(test_services PRIVATE LINKER:--wrap=msync,--wrap=pmem_msync
+    target_link_options(test_services PRIVATE LINKER:--wrap=msync
                         LINKER:--wrap=${append_committed},--wrap=${force})
     target_link_libraries(test_services PRIVATE cinnabar::crash_directory)
     cinnabar_test(services_in_place SOURCES cache_line_crash_test.cpp
@@ -23,4 +23,4 @@ if(TARGET cinnabar_crash_directory AND NOT CINNABAR_SANITIZE)
 endif()
 
 cinnabar_test(services_failing_disk SOURCES failing_disk_test.cpp LIBRARIES services UNOPTIMISED)
-target_link_options(test_services_failing_disk PRIVATE LINKER:--wrap=pmem_msync)
+target_link_options(test_services_failing_disk PRIVATE LINKER:--wrap=msync)

@@ -15,10 +15,10 @@ std::function<void()> after_failed_msync;
 
 // NOLINTBEGIN(bugprone-reserved-identifier,readability-identifier-naming)
 extern "C" {
-int __real_pmem_msync(const void* address, size_t bytes);
+int __real_msync(void* address, size_t bytes, int flags);
 
-int __wrap_pmem_msync(const void* address, size_t bytes) {
-    const int result = __real_pmem_msync(address, bytes), number = errno;
+int __wrap_msync(void* address, size_t bytes, int flags) {
+    const int result = __real_msync(address, bytes, flags), number = errno;
     if (result != 0 && after_failed_msync) after_failed_msync();
     errno = number;
     return result;

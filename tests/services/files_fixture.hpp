@@ -13,8 +13,8 @@ namespace cinnabar::services_test {
 
 namespace fs = std::filesystem;
 
-// The test is linked with --wrap for these two calls (files_test.cpp).
-inline std::function<bool(const fs::path&)> skips_fsync;
+// The test is linked with --wrap for these calls (files_test.cpp).
+inline std::function<bool(const fs::path&)> skips_fsync, skips_fdatasync;
 inline std::atomic<int> renameat_errno = 0;
 
 inline void put_file(const fs::path& path, const std::string& content) {

@@ -16,6 +16,7 @@
 // NOLINTBEGIN(bugprone-reserved-identifier,readability-identifier-naming)
 extern "C" {
 int __real_fsync(int descriptor);
+int __real_fdatasync(int descriptor);
 int __real_renameat(int from_directory, const char* from, int to_directory, const char* to);
 
 int __wrap_fsync(int descriptor) {
@@ -24,6 +25,13 @@ int __wrap_fsync(int descriptor) {
         skips(std::filesystem::read_symlink("/proc/self/fd/" + std::to_string(descriptor))))
         return 0;
     return __real_fsync(descriptor);
+}
+int __wrap_fdatasync(int descriptor) {
+    const auto& skips = cinnabar::services_test::skips_fdatasync;
+    if (skips &&
+        skips(std::filesystem::read_symlink("/proc/self/fd/" + std::to_string(descriptor))))
+        return 0;
+    return __real_fdatasync(descriptor);
 }
 int __wrap_renameat(int from_directory, const char* from, int to_directory, const char* to) {
     errno = cinnabar::services_test::renameat_errno;

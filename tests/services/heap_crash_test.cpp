@@ -77,7 +77,7 @@ class HeapCrash : public testing::TestWithParam<const char*> {
         (void)OpenHeap(folder_, with_size(folder_, kSmallBytes));
         const auto workload = [&](crash::History& history) {
             int step = 0;
-            skips_fsync = [&](const fs::path& path) {
+            skips_fdatasync = [&](const fs::path& path) {
                 return path.filename() == "first" && ++step == step_without_sync;
             };
             OpenHeap open(folder_, with_size(folder_, kGrownBytes));

@@ -10,18 +10,26 @@ namespace {
 bool skips_log_force = false, skips_region_flush = false;
 bool drops_lazy_commits = false, skips_next_force = false;
 std::function<void()> before_next_force;
+
+bool is_in_pool(const void* address) {
+    const auto wanted = reinterpret_cast<uintptr_t>(address);
+    std::ifstream mappings("/proc/self/maps");
+    for (std::string line; std::getline(mappings, line);)
+        if (std::stoull(line.substr(line.find('-') + 1), nullptr, 16) > wanted)
+            return line.ends_with("/pool");
+    return false;
+}
 }  // namespace
 
 // NOLINTBEGIN(bugprone-reserved-identifier,readability-identifier-naming)
 extern "C" {
 int __real_msync(void* address, size_t bytes, int flags);
-int __real_pmem_msync(const void* address, size_t bytes);
 
 int __wrap_msync(void* address, size_t bytes, int flags) {
-    return skips_log_force ? 0 : __real_msync(address, bytes, flags);
-}
-int __wrap_pmem_msync(const void* address, size_t bytes) {
-    return skips_region_flush ? 0 : __real_pmem_msync(address, bytes);
+    if ((skips_log_force || skips_region_flush) &&
+        (is_in_pool(address) ? skips_log_force : skips_region_flush))
+        return 0;
+    return __real_msync(address, bytes, flags);
 }
 }
 // NOLINTEND(bugprone-reserved-identifier,readability-identifier-naming)
@@ -78,7 +86,9 @@ void run_transactions(OpenMemory& open, const std::string& variant, crash::Histo
     commit("1111", "1111");
     Transaction aborted = open.node->begin();
     edit(aborted.tid(), "xxxx");
-    skips_fsync = [&](const fs::path&) { return variant == "redo_rule_1"; };
+    skips_fdatasync = [&](const fs::path& path) {
+        return variant == "redo_rule_1" && path.filename() != "pool";
+    };
     must(open.memory.truncate());
     aborted.abort();
     history.begin("2221");
