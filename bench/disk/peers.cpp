@@ -46,7 +46,7 @@ Case open_rocksdb(const std::string& path, const Load& load, bool recycles) {
     rocksdb::DB* opened = nullptr;
 #endif
     check(rocksdb::DB::Open(options, path, &opened));
-    const std::shared_ptr<rocksdb::DB> db(std::move(opened));
+    const std::shared_ptr<rocksdb::DB> db(std::exchange(opened, nullptr));
     if (recycles) leave_files_to_recycle(*db, options);
     const auto keys = std::make_shared<std::atomic<uint64_t>>(0);
     const auto slice = [db, keys, load, value = std::string(load.record_bytes, 'r')] {

@@ -3,6 +3,7 @@
 
 #include <cinnabar/rocksdb.hpp>
 #include <cstdio>
+#include <utility>
 
 int main() {
     std::unique_ptr<rocksdb::Env> env;
@@ -16,7 +17,7 @@ int main() {
     rocksdb::DB* opened = nullptr;
 #endif
     if (status.ok()) status = rocksdb::DB::Open(options, "counter.db", &opened);
-    const std::unique_ptr<rocksdb::DB> database(std::move(opened));
+    const std::unique_ptr<rocksdb::DB> database(std::exchange(opened, nullptr));
 
     std::string runs;
     if (status.ok()) status = database->Get({}, "runs", &runs);

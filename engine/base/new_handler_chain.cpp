@@ -60,7 +60,7 @@ ChainedNewHandler::~ChainedNewHandler() {
     if (std::new_handler leaving = own_; std::get_new_handler() == own_)
         std::set_new_handler(next());
     else
-        ::dl_iterate_phdr(unlink_in_object, &leaving);
+        ::dl_iterate_phdr(unlink_in_object, static_cast<void*>(&leaving));
 }
 
 std::new_handler ChainedNewHandler::next() {

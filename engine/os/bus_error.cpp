@@ -177,6 +177,9 @@ Result<void> end_on_bus_error(int exit_status) {
                     "an exit status of " + std::to_string(exit_status) +
                         " after a bus error is invalid; choose one from 1 to 255");
     static std::mutex mutex;
+    // A handler that is installed later may call this one, and could not be told to stop.
+    if (Dl_info object = {}; ::dladdr(&mutex, &object) != 0)
+        ::dlopen(object.dli_fname, RTLD_LAZY | RTLD_NOLOAD | RTLD_NODELETE);
     const std::lock_guard lock(mutex);
     Handler::exit_status.store(exit_status);
     static bool installed = false;
@@ -188,9 +191,6 @@ Result<void> end_on_bus_error(int exit_status) {
         ::sigaction(SIGBUS, &action, nullptr) != 0)
         return fail(os::system_error(errno, "install a SIGBUS handler"));
     installed = true;
-    // A handler that is installed later may call this one, and could not be told to stop.
-    if (Dl_info object = {}; ::dladdr(&installed, &object) != 0)
-        ::dlopen(object.dli_fname, RTLD_LAZY | RTLD_NOLOAD | RTLD_NODELETE);
     return {};
 }
 

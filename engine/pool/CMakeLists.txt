@@ -7,8 +7,9 @@ cinnabar_room(pool
             mirror/compare_copies.cpp mirror/mirror.cpp mirror/mirror_files.cpp
             mirror/mirror_setup.cpp mirror/pairing.cpp
             pmemobj/blank_pool.cpp pmemobj/checksum.cpp pmemobj/device_checks.cpp
-            pmemobj/empty_pool.cpp pmemobj/layout.cpp pmemobj/metadata.cpp
-            pmemobj/pool_mapping.cpp pmemobj/probe.cpp pmemobj/working_copy.cpp
+            pmemobj/empty_pool.cpp pmemobj/layout.cpp pmemobj/loaded_library.cpp
+            pmemobj/metadata.cpp pmemobj/pool_mapping.cpp pmemobj/probe.cpp
+            pmemobj/working_copy.cpp
     USES format medium os
     LIBRARIES PkgConfig::PMEMOBJ)
 

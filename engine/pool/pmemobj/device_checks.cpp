@@ -5,6 +5,7 @@
 #include <cstring>
 
 #include "pool/pmemobj/checksum.hpp"
+#include "pool/pmemobj/loaded_library.hpp"
 #include "pool/pool.hpp"
 
 namespace cinnabar::pool {
@@ -46,14 +47,16 @@ void hide_device_checks(std::span<std::byte> header) {
 
 // A shutdown state of zeros is valid, and the first open fills it.
 Result<void> add_default_device_checks(const os::File& file) {
-    if (int is_default = 0;
-        pmemobj_ctl_get(nullptr, "sds.at_create", &is_default) == 0 && is_default == 0)
+    int tracks = 1;
+    pmemobj_ctl_get(nullptr, "sds.at_create", &tracks);
+    // Before PMDK 2.1, that setting leaves the check for bad blocks on.
+    if (tracks == 0 && (!kLoadedLibrary.has_ndctl || kLoadedLibrary.get_log_threshold != nullptr))
         return {};
     std::array<std::byte, kDescriptorOffset> header = {};
     if (auto count = file.read(0, header); !count) return fail(std::move(count.error()));
     PmemobjHeader fields = fields_of(header);
     fields.features[0] |= kChecksBadBlocks;
-    fields.features[1] |= kHasShutdownState;
+    if (tracks != 0) fields.features[1] |= kHasShutdownState;
     std::memcpy(header.data(), &fields, sizeof fields);
     put_checksum(header, kSummedBytes);
     return file.write(0, header);

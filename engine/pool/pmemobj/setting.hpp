@@ -1,12 +1,12 @@
 // Changes a switch of libpmemobj for one call. The switches belong to the whole process.
 #pragma once
 
-#include <dlfcn.h>
 #include <libpmemobj.h>
 
 #include <cerrno>
 
 #include "os/fork_cleanup.hpp"
+#include "pool/pmemobj/loaded_library.hpp"
 #include "pool/pmemobj/object_pool.hpp"
 
 namespace cinnabar::pool {
@@ -35,24 +35,23 @@ class Setting {
 class NoMessages {
   public:
     NoMessages() {
-        const auto get = reinterpret_cast<int (*)(int, int*)>(
-            ::dlsym(RTLD_DEFAULT, "pmemobj_log_get_threshold"));
-        if (get == nullptr || get(kMainThreshold, &before_) != 0) return;
-        set_ = reinterpret_cast<Set>(::dlsym(RTLD_DEFAULT, "pmemobj_log_set_threshold"));
-        if (set_ != nullptr) set_(kMainThreshold, kOnlyFatalErrors);
+        if (kLoadedLibrary.get_log_threshold == nullptr) return;
+        kLoadedLibrary.get_log_threshold(kMainThreshold, &before_);
+        set_threshold(kOnlyFatalErrors);
     }
     NoMessages(const NoMessages&) = delete;
     NoMessages& operator=(const NoMessages&) = delete;
-    ~NoMessages() {
-        if (set_ != nullptr) set_(kMainThreshold, before_);
-    }
+    ~NoMessages() { set_threshold(before_); }
 
   private:
-    using Set = int (*)(int threshold, int level);
     static constexpr int kMainThreshold = 0, kOnlyFatalErrors = 1;
 
+    static void set_threshold(int level) {
+        if (kLoadedLibrary.set_log_threshold != nullptr)
+            kLoadedLibrary.set_log_threshold(kMainThreshold, level);
+    }
+
     const os::ForkBarrier one_thread_at_a_time_;
-    Set set_ = nullptr;
     int before_ = 0;
 };
 
