@@ -171,7 +171,7 @@ class Health(NodesTest):
         self.serve(DIRECT_CONFIG + HEALTH + METRICS, **TROUBLED_DISK)
         pathlib.Path("disk-hangs").touch()
         client = self.commit()
-        self.soon(lambda: self.probe("/ready")[1].startswith("stalled"))
+        self.soon(lambda: self.probe("/ready")[1].startswith("stalled: a sync"))
         self.assertEqual(self.probe("/health")[0], 200)
         self.assertGreaterEqual(self.metrics()["sync_running_seconds"], 5)
         pathlib.Path("disk-hangs").unlink()
@@ -185,6 +185,7 @@ class Health(NodesTest):
             self.assertEqual(self.probe(path),
                              (503, "failed: a sync of the pool has failed; restart the node\n"))
         self.assertEqual(self.metrics()["log_failed"], 1)
+        self.hears(9, "repair the disk, and restart the node")
 
     def test_neither_an_absent_peer_nor_idle_connections_fail_a_probe(self):
         node = self.serve(DIRECT_CONFIG + HEALTH + 'peers = ["ipc://absent"]')

@@ -7,6 +7,8 @@ namespace cinnabar::tool {
 namespace {
 
 constexpr std::chrono::seconds kStalledSync{5};
+// Probes usually time out after a second.
+constexpr std::chrono::milliseconds kAnswerWithin{500};
 
 }  // namespace
 
@@ -16,7 +18,9 @@ NodeHealth::Serving::Serving(NodeHealth& health, Node& node) : health_(health) {
 }
 
 NodeHealth::Serving::~Serving() {
+    std::future<bool> awaited_last;
     const std::lock_guard lock(health_.mutex_);
+    awaited_last = std::move(health_.is_draining_);
     health_.node_ = nullptr;
     health_.is_stopping_ = true;
 }
@@ -30,7 +34,23 @@ std::string NodeHealth::check(Probe probe) {
     if (syncs.running >= kStalledSync)
         return "stalled: a sync of the pool has been running for " +
                std::to_string(syncs.running / std::chrono::seconds(1)) + " s";
-    return node_->counters().is_draining ? "draining" : "";
+    return state_of_node();
+}
+
+// A node that is stuck on its disk holds its locks, so another thread asks it.
+std::string NodeHealth::state_of_node() {
+    constexpr const char* kSilent = "stalled: the node does not answer";
+    if (is_draining_.valid() &&
+        is_draining_.wait_for(std::chrono::seconds(0)) != std::future_status::ready)
+        return kSilent;
+    try {
+        is_draining_ =
+            std::async(std::launch::async, [node = node_] { return node->counters().is_draining; });
+        if (is_draining_.wait_for(kAnswerWithin) != std::future_status::ready) return kSilent;
+        return is_draining_.get() ? "draining" : "";
+    } catch (const std::exception& error) {
+        return std::string("stalled: ") + error.what();
+    }
 }
 
 }  // namespace cinnabar::tool

@@ -6,6 +6,7 @@
 // would then restart all others.
 #pragma once
 
+#include <future>
 #include <mutex>
 #include <string>
 
@@ -32,7 +33,10 @@ class NodeHealth {
     std::string check(Probe probe);
 
   private:
+    std::string state_of_node();
+
     std::mutex mutex_;
+    std::future<bool> is_draining_;  // It is valid while the node has not answered.
     Node* node_ = nullptr;
     bool is_stopping_ = false;
 };

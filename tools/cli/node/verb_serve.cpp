@@ -2,8 +2,10 @@
 #include <atomic>
 #include <csignal>
 #include <memory>
+#include <utility>
 
 #include "base/escape.hpp"
+#include "cinnabar/log_metrics.hpp"
 #include "cinnabar/metrics.hpp"
 #include "cinnabar/rpc.hpp"
 #include "config.hpp"
@@ -60,6 +62,16 @@ Result<std::unique_ptr<HealthServer>> serve_health(NodeHealth& health, const std
     return server;
 }
 
+// Logs a failure of the pool while it waits, unless that is known.
+int next_signal(const sigset_t& signals, Node& node, bool& has_failed) {
+    for (const timespec second = {1, 0};;) {
+        const int signal = ::sigtimedwait(&signals, nullptr, &second);
+        if (sync_status(*node.log()).has_failed && !std::exchange(has_failed, true))
+            journal().error("a sync of the pool has failed; repair the disk, and restart the node");
+        if (signal > 0) return signal;
+    }
+}
+
 struct Serve {
     std::string file;
     bool restored = false;
@@ -101,7 +113,7 @@ struct Serve {
             announce(node, config->listen, *metrics ? (*metrics)->port() : 0,
                      *probes ? (*probes)->port() : 0);
             notify_ready(status);
-            for (int signal = 0; ::sigwait(&signals, &signal) == 0 && signal == SIGHUP;) {
+            for (bool has_failed = false; next_signal(signals, node, has_failed) == SIGHUP;) {
                 notify_reloading();
                 reload(*config);
                 notify_ready(status);
