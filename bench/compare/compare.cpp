@@ -3,8 +3,8 @@
 // A test of significance on the rounds would be too eager: they share a process, files and a moment
 // in time, so they agree better than two runs do. The noise of a side is therefore the whole
 // distance between its quartiles, and more if it has few rounds. If it has several runs, it is at
-// least the distance between their extremes. Distances are logarithms of ratios, so that swapping
-// the sides only swaps better and worse.
+// least twice the distance from their median to the run that is nearest to the other side.
+// Distances are logarithms of ratios, so that swapping the sides only swaps better and worse.
 #include "compare/compare.hpp"
 
 #include <algorithm>
@@ -19,7 +19,7 @@ constexpr double kSteadyRounds = 12;  // The quartiles of fewer rounds are often
 
 struct Estimate {
     double median = 0;
-    std::optional<double> noise;
+    std::optional<double> noise_below, noise_above;
 };
 
 Estimate estimate_of(const Figure& figure) {
@@ -30,12 +30,13 @@ Estimate estimate_of(const Figure& figure) {
             spreads.push_back(std::log(value.q3 / value.q1) *
                               std::max(kSteadyRounds / static_cast<double>(rounds), 1.0));
     }
-    Estimate estimate = {quartiles(medians).median, {}};
+    Estimate estimate = {quartiles(medians).median, {}, {}};
     const auto [least, most] = std::ranges::minmax(medians);
     // The median of several runs is steadier than that of one.
     const double within = quartiles(spreads).median / std::sqrt(medians.size());
-    if (!spreads.empty() || medians.size() >= kSamplesMin)
-        estimate.noise = std::max(within, std::log(most / least));
+    if (spreads.empty() && medians.size() < kSamplesMin) return estimate;
+    estimate.noise_below = std::max(within, 2 * std::log(estimate.median / least));
+    estimate.noise_above = std::max(within, 2 * std::log(most / estimate.median));
     return estimate;
 }
 
@@ -53,9 +54,10 @@ Change change_of(const std::string& row, const Figure& before, const Figure& aft
                  double threshold_percent) {
     const Estimate from = estimate_of(before), to = estimate_of(after);
     Change change = {row, &after, from.median, to.median, {}, "unknown"};
-    if (!from.noise || !to.noise) return change;
+    if (!from.noise_below || !from.noise_above || !to.noise_below || !to.noise_above) return change;
     // Both limits are compared with the change as it is printed.
-    const double noise = *from.noise + *to.noise;
+    const double noise = to.median < from.median ? *from.noise_below + *to.noise_above
+                                                 : *from.noise_above + *to.noise_below;
     change.noise_percent = 100 * std::abs(std::expm1(to.median < from.median ? -noise : noise));
     if (std::abs(change.percent()) <= std::max(*change.noise_percent, threshold_percent))
         change.verdict = "same";

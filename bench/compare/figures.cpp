@@ -192,11 +192,16 @@ class ResultsReader {
         const std::string benchmark = benchmark_of(run);
         if (++results_.runs == 1) {
             results_.benchmark = benchmark;
-            note_conditions(run);
+            results_.conditions = conditions_of(run);
         }
         if (benchmark != results_.benchmark)
             refuse("has results of both " + results_.benchmark + " and " + benchmark +
                    "; give each benchmark a file of its own");
+        for (const auto& [name, value] : conditions_of(run))
+            if (const auto first = results_.conditions.find(name);
+                first != results_.conditions.end() && first->second != value)
+                refuse("has runs that differ in this condition: " + name +
+                       "; give each of them a file of its own");
         for (const auto& [key, prefix] : kTables)
             if (member(run, key).is_array())
                 for (const Json& row : run[key]) add_row(run, row, row_name(row, prefix));
@@ -224,13 +229,15 @@ class ResultsReader {
         refuse("has no results of cinnabar bench; write them with its option --json FILE");
     }
 
-    void note_conditions(const Json& run) {
+    static std::map<std::string, std::string> conditions_of(const Json& run) {
+        std::map<std::string, std::string> conditions;
         for (const auto& [name, path] : kConditions) {
             const Json* value = &run;
             for (const char* key : path) value = &member(*value, key);
-            if (!value->is_null()) results_.conditions[name] = scalar_text(*value);
+            if (!value->is_null()) conditions[name] = scalar_text(*value);
         }
-        results_.conditions.emplace("background load", "none");
+        conditions.emplace("background load", "none");
+        return conditions;
     }
 
     void add_row(const Json& run, const Json& json, const std::string& name) {
@@ -248,6 +255,8 @@ class ResultsReader {
                 measured_in(member(json, kind.key.c_str()),
                             member(json.contains("rounds") ? json : run, "rounds"),
                             results_.source + ": " + kind.key + " of the row '" + name + "'");
+            if (kind.is_higher_better && member(member(json, kind.key.c_str()), "median") == 0)
+                row.has_failed = true;
             if (!measured || is_to_other_medium(json, kind.key)) continue;
             auto figure = std::ranges::find(row.figures, kind.key, &Figure::key);
             if (figure == row.figures.end()) figure = row.figures.insert(figure, kind);

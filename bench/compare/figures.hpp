@@ -31,14 +31,14 @@ struct Figure {
 struct ResultRow {
     std::string name;
     std::vector<Figure> figures = {};
-    bool has_failed = false;  // In some run it had an error, or its data did not verify.
+    bool has_failed = false;  // In some run it had an error, a rate of 0, or wrong data.
 };
 
 struct Results {
     std::string source;     // It names the file in messages.
     std::string benchmark;  // For example, "bench device".
     size_t runs = 0;
-    std::map<std::string, std::string> conditions = {};  // These are of the first run.
+    std::map<std::string, std::string> conditions = {};  // All runs agree in these.
     std::vector<ResultRow> rows = {};
 };
 

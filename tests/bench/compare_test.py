@@ -67,6 +67,22 @@ class Compare(ProgramTest):
         self.compare(OK, old, new, "--fail-if-worse", "--threshold", "25")
         self.compare(OK, old, new, "--fail-if-worse", "--only", "faster", "--only", "noisy")
 
+    def test_a_run_that_is_even_worse_hides_no_change(self):
+        old = [force_run({"a": around(100)})] * 3
+        for times in (1000, 1000, 12000), (150, 150, 240):
+            new = [force_run({"a": around(time)}) for time in times]
+            self.assertEqual(self.verdicts(old, new), ["worse"])
+            self.assertEqual(self.verdicts(new, old), ["better"])
+
+    def test_runs_on_different_media_are_refused(self):
+        runs = [force_run({"a": around(100)}, medium={"file_system": name})
+                for name in ("ext4", "tmpfs")]
+        self.assertIn(b"file system", self.compare(USAGE, runs[0], runs).stderr)
+
+    def test_a_rate_of_zero_fails(self):
+        old = json.loads(RELEASED[0].with_name("device.json").read_text())
+        self.compare(VIOLATION, old, scaled(old, 0), "--fail-if-worse")
+
     def test_noise_alone_is_rarely_a_change_and_a_real_one_is_found(self):
         draw = random.Random(1)
         for old_rounds, new_rounds in (3, 3), (5, 5), (5, 11), (11, 11), (20, 20):
