@@ -381,6 +381,16 @@ class Help(ProgramTest):
             self.assertEqual((done.stdout.decode(), done.stderr), (words + "\n", b""), line)
         self.assertEqual(os.listdir(self.folder), [])
 
+    def test_a_terminal_gets_a_long_path_whole(self):
+        mirror = os.path.join(self.folder, 12 * "a long name ")
+        self.create("--mirror", mirror)
+        ours, theirs = pty.openpty()
+        termios.tcsetwinsize(theirs, (24, 80))
+        subprocess.run([PROGRAM, "mirror", self.pool], stdout=theirs, check=True)
+        self.assertEqual(os.read(ours, 4096).rstrip(b"\r\n"), mirror.encode())
+        for end in ours, theirs:
+            os.close(end)
+
     def test_a_terminal_of_eighty_columns_gets_no_longer_line(self):
         self.create()
         for words in (["frob"], ["create", self.pool + "2", "--size", "16M"], ["info", self.pool],

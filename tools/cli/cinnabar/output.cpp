@@ -130,7 +130,7 @@ void put(std::string_view bytes) {
 }
 
 void put_line(std::string_view text) {
-    put_report(inert(text) + "\n");
+    put(inert(text) + "\n");
 }
 
 size_t output_columns() {

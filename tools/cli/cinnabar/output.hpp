@@ -41,9 +41,10 @@ std::string line_of(const Json& json);
 
 // Writes to stdout, buffered. A verb ends with finish_output, which says whether all arrived.
 void put(std::string_view bytes);
-// On a terminal these two break the lines between words, except those with a command, which must
-// survive being copied. A file or a pipe gets all lines whole.
+// The line stays whole, because a script may read it also from a terminal.
 void put_line(std::string_view text);
+// For prose. On a terminal it breaks the lines between words, except those with a command, which
+// must survive being copied. A file or a pipe gets all lines whole.
 void put_report(const std::string& lines);
 // It is SIZE_MAX unless stdout is a terminal.
 size_t output_columns();

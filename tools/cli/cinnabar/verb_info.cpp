@@ -3,6 +3,7 @@
 #include <memory>
 
 #include "archive_state.hpp"
+#include "base/escape.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
 #include "raft_output.hpp"
@@ -121,7 +122,7 @@ void put_text(const PoolOptions& options, const Log& log, const RaftState& raft)
                  (report.clean() ? std::string("no corruption")
                                  : count_text(report.damage.size(), "corrupt range")));
     for (const Damage& damage : report.damage) put_line("corrupt   " + text_of(damage));
-    for (const std::string& note : report.notes) put_line("note      " + note);
+    for (const std::string& note : report.notes) put_report("note      " + inert(note) + "\n");
 }
 
 ExitCode info(const PoolOptions& options) {
