@@ -39,7 +39,7 @@ bool dirty_unwritten_blocks(const os::File& file, std::byte* base, uint64_t offs
          os::extents_of(file, {offset, length}).value_or(std::vector<os::Extent>())) {
         if (!extent.is_unwritten) continue;
         const uint64_t begin = whole_pages_of(extent.begin);
-        ::madvise(base + begin, extent.end - begin, MADV_POPULATE_WRITE);
+        os::make_writable(base + begin, extent.end - begin);
         any = true;
     }
     return any;
@@ -137,7 +137,7 @@ void PageCache::map(uint64_t unit, std::span<std::byte> mapping) {
     if (std::exchange(units_[unit].pages, Unit::Pages::mapped) == Unit::Pages::mapped) return;
     const uint64_t offset = unit * kUnitBytes;
     const uint64_t bytes = std::min(kUnitBytes, mapping.size() - offset);
-    ::madvise(mapping.data() + offset, bytes, MADV_POPULATE_READ);
+    os::find_unreadable(mapping.data() + offset, bytes);
     // The unit may contain the headers of another segment.
     if (may_expose_stale_blocks_ && segment_bytes_ < kUnitBytes) return;
     // This advice starts the write-back and leaves mapped pages in the cache. Unlike

@@ -1,10 +1,13 @@
 #include "os/mapping.hpp"
 
+#include <linux/futex.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
+#include <sys/utsname.h>
 
 #include <algorithm>
 #include <atomic>
+#include <cstring>
 
 #include "base/system_page.hpp"
 #include "os/dax.hpp"
@@ -30,9 +33,26 @@ bool fails_to_populate(uintptr_t page, uint64_t length, int advice) {
     return number == EFAULT || number == EHWPOISON;
 }
 
+// Before Linux 6.9, that advice tries for ever to read a page whose read fails. So the kernel first
+// loads a word of each page, with a futex operation that wakes and moves no thread.
+bool would_populate_for_ever(uintptr_t page, uint64_t length) {
+    static const bool retries = [] {
+        utsname kernel = {};
+        return ::uname(&kernel) != 0 || ::strverscmp(kernel.release, "6.9") < 0;
+    }();
+    uint32_t other = 0;
+    for (uintptr_t at = page; retries && at < page + length; at += system_page_bytes())
+        if (::syscall(SYS_futex, at, FUTEX_CMP_REQUEUE_PRIVATE, 0, 0L, &other, 0) < 0 &&
+            errno == EFAULT)
+            return true;
+    return false;
+}
+
 // Halves a range in which something cannot be read, down to pages.
 void search(uintptr_t begin, uintptr_t end, std::vector<Bytes>& found) {
-    if (!fails_to_populate(begin, end - begin, kPopulateRead)) return;
+    if (!would_populate_for_ever(begin, end - begin) &&
+        !fails_to_populate(begin, end - begin, kPopulateRead))
+        return;
     const size_t page_bytes = system_page_bytes();
     if (end - begin > page_bytes) {
         const uintptr_t middle = begin + (end - begin) / 2 / page_bytes * page_bytes;
@@ -163,7 +183,8 @@ std::vector<Bytes> read_ahead_and_probe(const std::byte* from, uint64_t length) 
 bool make_writable(const std::byte* begin, uint64_t length) {
     const auto address = reinterpret_cast<uintptr_t>(begin);
     const uint64_t into_page = address % system_page_bytes();
-    return !fails_to_populate(address - into_page, into_page + length, kPopulateWrite);
+    return !would_populate_for_ever(address - into_page, into_page + length) &&
+           !fails_to_populate(address - into_page, into_page + length, kPopulateWrite);
 }
 
 bool prefault(std::byte* begin, size_t length) {

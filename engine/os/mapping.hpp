@@ -53,7 +53,7 @@ class LockedPages {
 };
 
 // Takes the faults of a store to the range in a system call. Returns false if the store would raise
-// SIGBUS. Before Linux 5.14 it does nothing.
+// SIGBUS. Before Linux 5.14 it finds only pages that cannot be read.
 bool make_writable(const std::byte* begin, uint64_t length);
 // Makes every page of the range present and writable, so that no later store waits for one. It
 // changes no byte, whatever other threads store there meanwhile. Returns as make_writable.
@@ -67,7 +67,7 @@ void unmap_pages(const std::byte* begin, uint64_t length);
 void unlock_if_locked(Bytes mapping);
 
 // The pages of a mapped range whose reading would raise SIGBUS, in order. The others are present
-// afterwards. Before Linux 5.14 it finds none.
+// afterwards.
 std::vector<Bytes> find_unreadable(const std::byte* begin, uint64_t length);
 // The same for Access::read_random. The kernel's readahead would leave large folios in the page
 // cache, which make a writer's forces longer (medium/page_cache.hpp).

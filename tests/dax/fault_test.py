@@ -67,6 +67,25 @@ def rules(series, file_system):
     expect(false == ["store_saves_a_preallocated_page"] * loses_blocks, f"these are false: {false}")
 
 
+def unreadable(series):
+    """A reader gets an error, and does not hang, at pages that can no longer be read."""
+    suite.new_machine(f"unreadable.{series}", series, [*suite.PROGRAMS, "mkfs.xfs", "xfs_io"],
+                      modules=["brd", "xfs"]).run("""
+        mkfs.xfs -q /dev/ram0; mount -t xfs /dev/ram0 /disk
+        cinnabar create /disk/pool --size 32M; cinnabar stream add /disk/pool s
+        yes $(printf %0999d 0) | head -n 16000 > /tmp/lines || true
+        cinnabar append /disk/pool --stream s --force end /tmp/lines
+        mkfifo /tmp/records
+        timeout -s KILL 40 cinnabar dump /disk/pool --stream s > /tmp/records & reader=$!
+        exec 3< /tmp/records; read first <&3
+        sync; echo 1 > /proc/sys/vm/drop_caches
+        xfs_io -x -c shutdown /disk
+        wc -l <&3
+        code=0; wait $reader || code=$?
+        [ $code -eq 3 ]
+        """, memory_mib=1024, arguments="loglevel=0 brd.rd_nr=1 brd.rd_size=327680")
+
+
 def released():
     """Release 0.3.0 trusts the page cache after a failed write, which ext4 of 6.12 punishes."""
     program = os.environ["DAX_RELEASED_FAULTS"]
@@ -77,4 +96,4 @@ def released():
 
 
 if __name__ == "__main__":
-    suite.main(faults, controls, rules, released)
+    suite.main(faults, controls, rules, unreadable, released)

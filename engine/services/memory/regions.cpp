@@ -15,6 +15,7 @@
 
 #include "base/system_page.hpp"
 #include "os/file_system.hpp"
+#include "os/mapping.hpp"
 #include "os/reload.hpp"
 #include "os/stale_blocks.hpp"
 #include "services/memory/memory_changes.hpp"
@@ -32,8 +33,6 @@ constexpr uint64_t kIdOffset = 16, kBytesOffset = 24;
 constexpr uint64_t kRunsOffset = 40, kEditsOffset = 56, kNoteOffset = 64;
 
 constexpr uint64_t kRegionPageBytes = 4096;
-// These are MADV_POPULATE_READ and MADV_POPULATE_WRITE, which older headers lack.
-constexpr int kPopulateForReads = 22, kPopulateForStores = 23;
 
 // The last bytes of a trailer.
 struct TrailerEnd {
@@ -164,13 +163,11 @@ void Regions::File::prevent_stale_blocks() const {
             whole, value_of(os::open_for_direct_writes(whole)), {0, file_bytes_for(stated_bytes)}));
 }
 
-// Other errors of madvise say nothing about the disk.
-void Regions::File::populate(std::span<char> range, int advice) const {
+void Regions::File::populate(std::span<char> range, Use use) const {
     if (!has_device || is_persistent_memory) return;
-    const size_t into_page = reinterpret_cast<uintptr_t>(range.data()) % system_page_bytes();
-    if (TEMP_FAILURE_RETRY(::madvise(range.data() - into_page, into_page + range.size(), advice)) !=
-            0 &&
-        (errno == EFAULT || errno == EHWPOISON))
+    const Bytes bytes = std::as_bytes(range);
+    if (use == Use::stores ? !os::make_writable(bytes.data(), bytes.size())
+                           : !os::find_unreadable(bytes.data(), bytes.size()).empty())
         throw_error(Errc::io, "cannot access a page of the region " + in_quotes(file.path()) +
                                   ": its disk fails or is full; repair the device or mount its "
                                   "file system again, and open the node again");
@@ -385,7 +382,7 @@ void Regions::require_edits(uint64_t index, uint64_t count) const {
 // The trailer need not be durable, because after a crash the log has all that it covered.
 void Regions::announce(size_t index, const Progress& progress) const {
     files_[index].populate({reinterpret_cast<char*>(&files_[index].trailer()), sizeof(Progress)},
-                           kPopulateForStores);
+                           File::Use::stores);
     for (const auto field : {&Progress::lsn, &Progress::redo_bytes}) {
         const std::atomic_ref stored(files_[index].trailer().*field);
         for (uint64_t old = stored; old < progress.*field;)
@@ -400,7 +397,7 @@ void Regions::announce_in_all(const Progress& progress) const {
 uint64_t Regions::count_edit(size_t index) const {
     const File& opened = files_[index];
     opened.populate({reinterpret_cast<char*>(&opened.edits()), sizeof(uint64_t)},
-                    kPopulateForStores);
+                    File::Use::stores);
     const uint64_t count = ++std::atomic_ref(opened.edits());
     opened.flush(&opened.edits(), sizeof count);
     return count;
@@ -436,11 +433,11 @@ std::span<char> Regions::in_file(uint64_t address, uint64_t bytes) const {
 }
 
 void Regions::require_readable_in_file(uint64_t address, uint64_t bytes) const {
-    file_of(address, bytes).populate(in_file(address, bytes), kPopulateForReads);
+    file_of(address, bytes).populate(in_file(address, bytes), File::Use::reads);
 }
 
 void Regions::require_writable_in_view(uint64_t address, uint64_t bytes) const {
-    file_of(address, bytes).populate(in_view(address, bytes), kPopulateForStores);
+    file_of(address, bytes).populate(in_view(address, bytes), File::Use::stores);
 }
 
 void Regions::store_in_file(uint64_t address, std::string_view bytes, Pages& pages) const {
@@ -449,7 +446,7 @@ void Regions::store_in_file(uint64_t address, std::string_view bytes, Pages& pag
     for (uint64_t page = address - address % kRegionPageBytes; page < address + bytes.size();
          page += kRegionPageBytes)
         pages.insert(page);
-    if (pages.size() != known) file_of(address, bytes.size()).populate(range, kPopulateForStores);
+    if (pages.size() != known) file_of(address, bytes.size()).populate(range, File::Use::stores);
     bytes.copy(range.data(), bytes.size());
 }
 

@@ -132,6 +132,8 @@ class Regions {
         uint64_t id, generation;
     };
     struct File {
+        enum class Use : uint8_t { reads, stores };
+
         os::OpenFile file;
         std::unique_ptr<os::FileLock> lock = {};
         Listing listing = {};
@@ -154,7 +156,7 @@ class Regions {
         std::string closed_mark() const;
         void reload_unless_closed() const;
         void prevent_stale_blocks() const;
-        void populate(std::span<char> range, int advice) const;
+        void populate(std::span<char> range, Use use) const;
         void sync() const { value_of(syncs->sync()); }
         void read_trailer();
         void grow() const;

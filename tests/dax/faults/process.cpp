@@ -4,10 +4,13 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <chrono>
 #include <csignal>
 #include <cstdio>
 #include <cstring>
+#include <fstream>
+#include <sstream>
 #include <thread>
 
 #include "disk.hpp"
@@ -55,11 +58,22 @@ void Process::kill() const {
     if (!status_) ::kill(id_, SIGKILL);
 }
 
+// It tells a wait in the kernel from a loop of the library's.
+static std::string state_of(pid_t process) {
+    std::ostringstream text;
+    for (const char* name : {"stat", "syscall", "stack"})
+        text << "; " << std::ifstream("/proc/" + std::to_string(process) + "/" + name).rdbuf();
+    std::string line = text.str();
+    std::ranges::replace(line, '\n', ' ');
+    return line;
+}
+
 void Process::wait_until(const std::function<bool()>& condition) {
     const auto deadline = std::chrono::steady_clock::now() + std::chrono::minutes(1);
     while (!status_ && !condition()) {
         if (std::chrono::steady_clock::now() > deadline)
-            throw std::runtime_error(std::string("a process hangs in ") + report_->doing_);
+            throw std::runtime_error(std::string("a process hangs in ") + report_->doing_ +
+                                     state_of(id_));
         std::this_thread::sleep_for(std::chrono::milliseconds(2));
         int status = 0;
         if (checked(::waitpid(id_, &status, WNOHANG), "waitpid") != 0) status_ = status;
