@@ -116,8 +116,11 @@ std::optional<Owner> other_owner_of(const std::optional<struct stat>& file) {
 }
 
 void give_to(const std::optional<Owner>& owner, const File& file) {
-    if (owner && change_owner(file.descriptor(), owner->user, owner->group) != 0 && is_hardened())
-        share_with_user(file.descriptor(), owner->user);
+    if (!owner) return;
+    if (change_owner(file.descriptor(), owner->user, owner->group, Need::has_substitute) == 0)
+        return;
+    if (const auto status = file.status(); status && is_hardened())
+        share_with(file.descriptor(), owner->user, owner->group, status->st_mode);
 }
 
 Result<std::optional<struct stat>> look_up(const std::filesystem::path& path) {

@@ -59,20 +59,22 @@ bool can_install_filter() {
 // A filter cannot see the flags of clone3. So a program that allows itself only threads answers it
 // with ENOSYS, which makes glibc fall back to clone, and may be killed for a clone that starts a
 // process. systemd and container runtimes give ENOSYS too, but allow that clone.
-pid_t start_child() {
+pid_t start_child(Need need) {
     std::array<uint64_t, 8> as_fork_without_signal = {};
     const long child =
         ::syscall(SYS_clone3, as_fork_without_signal.data(), sizeof as_fork_without_signal);
     if (child >= 0) return static_cast<pid_t>(child);
-    if (can_install_filter() && !is_service_of_systemd() && !has_filters_of_first_process())
+    if (need == Need::has_substitute && can_install_filter() && !is_service_of_systemd() &&
+        !has_filters_of_first_process())
         return -1;
     return static_cast<pid_t>(::syscall(SYS_clone, 0L, 0L, 0L, 0L, 0L));
 }
 
 // A fork takes long in a large process, so a success is remembered.
-bool survives_fchown() {
+bool survives_fchown(Need need) {
     static std::atomic<bool> has_survived = false;
-    if (!has_survived) has_survived = survives_filter([] { ::syscall(SYS_fchown, -1, -1, -1); });
+    if (!has_survived)
+        has_survived = survives_filter([] { ::syscall(SYS_fchown, -1, -1, -1); }, need);
     return has_survived;
 }
 
@@ -85,11 +87,11 @@ bool is_hardened() {
     return can_install_filter() || is_service_of_systemd() || !has_filters_of_first_process();
 }
 
-bool survives_filter(const std::function<void()>& call) {
+bool survives_filter(const std::function<void()>& call, Need need) {
     if (!is_hardened()) return true;
     const NoSignals no_handler_runs_in_the_child;
     const NoCancellation until_the_child_has_ended;
-    const pid_t child = start_child();
+    const pid_t child = start_child(need);
     if (child < 0) return false;
     if (child == 0) {
         ::prctl(PR_SET_DUMPABLE, 0L);  // It leaves no core file.
@@ -101,7 +103,7 @@ bool survives_filter(const std::function<void()>& call) {
     return status == 0;
 }
 
-int change_owner(int descriptor, uid_t user, gid_t group) {
+int change_owner(int descriptor, uid_t user, gid_t group, Need need) {
     constexpr auto kSameUser = static_cast<uid_t>(-1);
     constexpr auto kSameGroup = static_cast<gid_t>(-1);
     struct stat now = {};
@@ -109,27 +111,26 @@ int change_owner(int descriptor, uid_t user, gid_t group) {
     const bool keeps_user = user == now.st_uid || user == kSameUser;
     if (keeps_user && (group == now.st_gid || group == kSameGroup)) return 0;
     const bool joins_own_group = keeps_user && (group == ::getegid() || ::group_member(group) != 0);
-    if (!is_hardened() || ((joins_own_group || has_capability(CAP_CHOWN)) && survives_fchown()))
+    if (!is_hardened() || ((joins_own_group || has_capability(CAP_CHOWN)) && survives_fchown(need)))
         return ::fchown(descriptor, user, group);
     errno = EPERM;
     return -1;
 }
 
 // The format is little-endian, as all supported processors are.
-void share_with_user(int descriptor, uid_t user) {
-    struct stat status = {};
-    if (::fstat(descriptor, &status) != 0) return;
-    const auto rights = static_cast<uint16_t>((status.st_mode & S_IRWXU) >> 6);
+void share_with(int descriptor, uid_t user, gid_t group, mode_t mode) {
+    const auto rights = [&](int shift) { return static_cast<uint16_t>(mode >> shift & S_IRWXO); };
     constexpr auto kNoId = static_cast<uint32_t>(ACL_UNDEFINED_ID);
     const struct {
         posix_acl_xattr_header header;
-        std::array<posix_acl_xattr_entry, 5> entries;
+        std::array<posix_acl_xattr_entry, 6> entries;
     } list{{POSIX_ACL_XATTR_VERSION},
-           {{{ACL_USER_OBJ, rights, kNoId},
-             {ACL_USER, rights, user},
+           {{{ACL_USER_OBJ, rights(6), kNoId},
+             {ACL_USER, rights(6), user},
              {ACL_GROUP_OBJ, 0, kNoId},
-             {ACL_MASK, rights, kNoId},
-             {ACL_OTHER, 0, kNoId}}}};
+             {ACL_GROUP, rights(3), group},
+             {ACL_MASK, static_cast<uint16_t>(rights(6) | rights(3)), kNoId},
+             {ACL_OTHER, rights(0), kNoId}}}};
     ::fsetxattr(descriptor, "system.posix_acl_access", &list, sizeof list, 0);
 }
 

@@ -15,16 +15,19 @@ namespace cinnabar::os {
 // the filter kills for none of our calls.
 bool is_hardened();
 
-// Whether a call that a job cannot do without is known to be harmless. A hardened process tries it
-// in a child, unless it may have forbidden itself children. The call must be async-signal-safe. The
-// program gets no SIGCHLD, and its fork handlers do not run.
-bool survives_filter(const std::function<void()>& call);
+// A filter that refuses clone3 may kill the process for a trial. Only an essential call risks that.
+enum class Need { has_substitute, essential };
+
+// Whether a call is known to be harmless. A hardened process tries it in a child. The call must be
+// async-signal-safe. The program gets no SIGCHLD, and its fork handlers do not run.
+bool survives_filter(const std::function<void()>& call, Need need);
 
 // As fchown. It gives EPERM if the filter may kill for that. It starts no child if nothing would
 // change, or if the kernel would refuse the change.
-int change_owner(int descriptor, uid_t user, gid_t group);
+int change_owner(int descriptor, uid_t user, gid_t group, Need need);
 
-// Gives a user the owner's rights to a private file or directory, by an access control list.
-void share_with_user(int descriptor, uid_t user);
+// The substitute for change_owner. An access control list gives the user, the group and others the
+// rights that they would have to a file with this owner, group and mode.
+void share_with(int descriptor, uid_t user, gid_t group, mode_t mode);
 
 }  // namespace cinnabar::os

@@ -1,6 +1,7 @@
 // A change of owner under the kinds of filter that services and sandboxes have.
 #include "os/sandbox.hpp"
 
+#include <grp.h>
 #include <gtest/gtest.h>
 #include <linux/capability.h>
 #include <linux/filter.h>
@@ -12,10 +13,12 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <cstddef>
 #include <cstdlib>
+#include <string>
 #include <vector>
 
 namespace cinnabar::os {
@@ -65,9 +68,9 @@ bool enter_container() {
            ::mount("proc", "/proc", "proc", 0, nullptr) == 0;
 }
 
-[[noreturn]] void give_file_to(uid_t user) {
+[[noreturn]] void give_file_to(uid_t user, Need need = Need::has_substitute) {
     const int file = ::memfd_create("owned", 0);
-    const int result = change_owner(file, user, static_cast<gid_t>(-1));
+    const int result = change_owner(file, user, static_cast<gid_t>(-1), need);
     if (result != 0) ::_exit(errno == EPERM ? kRefused : kBroken);
     struct stat status = {};
     ::_exit(::fstat(file, &status) == 0 && status.st_uid == user ? kChanged : kBroken);
@@ -108,6 +111,36 @@ TEST_F(Sandbox, AFilterAgainstChildrenKillsNoProcess) {
     expect(kChanged, {kLacksClone3, kKillsForChild});
 }
 
+// Flatpak's filter refuses clone3 too, and allows both clone and fchown.
+TEST_F(Sandbox, AnEssentialCallIsTriedWithoutClone3) {
+    EXPECT_EXIT((install_filter({kLacksClone3}), give_file_to(4711, Need::essential)),
+                testing::ExitedWithCode(kChanged), "");
+    EXPECT_EXIT(
+        (install_filter({kLacksClone3, kKillsForOwner}), give_file_to(4711, Need::essential)),
+        testing::ExitedWithCode(kRefused), "");
+}
+
+TEST_F(Sandbox, TheSubstituteGivesTheRightsOfAnOwnerAndAGroup) {
+    std::string path = "/var/tmp/cinnabar-shared.XXXXXX";
+    const int file = ::mkstemp(path.data());
+    share_with(file, 4711, 4712, 0640);
+    const bool has_list = ::fgetxattr(file, "system.posix_acl_access", nullptr, 0) > 0;
+    const auto exit_with_rights_of = [&](uid_t user, gid_t group) {
+        if (::setgroups(0, nullptr) != 0 || ::setgid(group) != 0 || ::setuid(user) != 0)
+            ::_exit(kBroken);
+        ::_exit((::access(path.c_str(), R_OK) == 0 ? R_OK : 0) |
+                (::access(path.c_str(), W_OK) == 0 ? W_OK : 0));
+    };
+    if (has_list) {
+        EXPECT_EXIT(exit_with_rights_of(4711, 99), testing::ExitedWithCode(R_OK | W_OK), "");
+        EXPECT_EXIT(exit_with_rights_of(99, 4712), testing::ExitedWithCode(R_OK), "");
+        EXPECT_EXIT(exit_with_rights_of(99, 0), testing::ExitedWithCode(0), "");
+    }
+    ::unlink(path.c_str());
+    ::close(file);
+    if (!has_list) GTEST_SKIP() << "/var/tmp has no access control lists";
+}
+
 TEST_F(Sandbox, NoChildIsStartedForAnOwnerThatStays) {
     expect(kChanged, {{SYS_clone3, SECCOMP_RET_KILL_PROCESS}, kKillsForChild, kKillsForOwner}, 0);
 }
@@ -130,7 +163,8 @@ TEST_F(Sandbox, OneTrialServesAllFiles) {
     EXPECT_EXIT(
         {
             install_filter({});
-            if (change_owner(::memfd_create("first", 0), 4711, 4711) != 0) ::_exit(kBroken);
+            if (change_owner(::memfd_create("first", 0), 4711, 4711, Need::essential) != 0)
+                ::_exit(kBroken);
             install_filter({{SYS_clone3, SECCOMP_RET_KILL_PROCESS}, kKillsForChild});
             give_file_to(4711);
         },

@@ -66,7 +66,8 @@ Result<UcxLibrary> find_functions(void* handle) {
 
 // UCX 1.13 links libnuma, which makes this call while it is being loaded.
 Result<UcxLibrary> load_once(bool with_network_drivers) {
-    if (UCP_API_MINOR < 15 && !os::survives_filter([] { ::syscall(SYS_set_mempolicy, 0, 0L, 0L); }))
+    if (UCP_API_MINOR < 15 &&
+        !os::survives_filter([] { ::syscall(SYS_set_mempolicy, 0, 0L, 0L); }, os::Need::essential))
         return fail(Errc::invalid_argument,
                     "loading UCX needs the system call set_mempolicy: add it to the service's "
                     "SystemCallFilter, or use tcp:// or ipc://; if the filter allows it, set "

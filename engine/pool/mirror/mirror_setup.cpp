@@ -62,11 +62,16 @@ std::filesystem::path follow_links(std::filesystem::path path) {
 void copy_access(int from, int to) {
     struct stat status = {};
     if (::fstat(from, &status) != 0) return;
-    if (os::change_owner(to, status.st_uid, status.st_gid) == 0 ||
-        os::change_owner(to, static_cast<uid_t>(-1), status.st_gid) == 0)
+    const auto give_to = [&](uid_t user) {
+        return os::change_owner(to, user, status.st_gid, os::Need::has_substitute) == 0;
+    };
+    if (give_to(status.st_uid)) {
         ::fchmod(to, status.st_mode & DEFFILEMODE);
-    else if (os::is_hardened() && status.st_uid != ::geteuid())
-        os::share_with_user(to, status.st_uid);
+        return;
+    }
+    if (give_to(static_cast<uid_t>(-1))) ::fchmod(to, status.st_mode & DEFFILEMODE);
+    if (os::is_hardened())
+        os::share_with(to, status.st_uid, status.st_gid, status.st_mode & DEFFILEMODE);
 }
 
 Result<void> check_adoptable(const Member& own, const Member& other) {

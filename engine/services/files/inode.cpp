@@ -150,8 +150,10 @@ Result<void> set_metadata(const os::OpenFile& file, const Metadata& wanted,
     const int own = file.descriptor();
     Metadata now = metadata_of(file);
     if (now.owner != wanted.owner || now.group != wanted.group) {
-        attempt(os::change_owner(own, static_cast<uid_t>(-1), wanted.group), "the group");
-        attempt(os::change_owner(own, wanted.owner, static_cast<gid_t>(-1)), "the owner");
+        attempt(os::change_owner(own, static_cast<uid_t>(-1), wanted.group, os::Need::essential),
+                "the group");
+        attempt(os::change_owner(own, wanted.owner, static_cast<gid_t>(-1), os::Need::essential),
+                "the owner");
         now = metadata_of(file);
     }
     if (now.attributes != wanted.attributes) {
