@@ -75,83 +75,117 @@ Result<void> write_past_cache(const File& file, uint64_t offset, Bytes bytes) {
     return file.write(offset + whole, bytes.subspan(whole));
 }
 
+// A range whose pages are written even if they equal the device.
+struct RequiredRange {
+    uint64_t begin = 0;
+    uint64_t end = 0;
+    bool is_delayed = false;
+};
+
+// A page of zeros over a reserved block equals the device even if its write-back has failed.
+// SEEK_DATA finds the reserved blocks that have a page in the cache.
+Result<void> add_cached_pages(const File& file, const Extent& reserved,
+                              std::vector<RequiredRange>& ranges) {
+    for (auto at = static_cast<off_t>(reserved.begin); std::cmp_less(at, reserved.end);) {
+        const off_t data = ::lseek(file.descriptor(), at, SEEK_DATA);
+        if ((data < 0 && errno == ENXIO) || std::cmp_greater_equal(data, reserved.end)) break;
+        at = data < 0 ? data : ::lseek(file.descriptor(), data, SEEK_HOLE);
+        if (at < 0) return failed_to("examine", file.path());
+        ranges.push_back(
+            {static_cast<uint64_t>(data), std::min(static_cast<uint64_t>(at), reserved.end)});
+    }
+    return {};
+}
+
 // Writes pages of the cache to the device again.
+//
+// A direct write drops a whole folio, whose other pages may have failed too. So all writes go
+// through a window: an aligned range that holds whole folios, and is read before its first write.
 class Rewriter {
   public:
-    enum class Which : uint8_t { all, different };
-
     explicit Rewriter(const File& file) : file_(file), no_read_ahead_(file) {}
 
-    Result<void> rewrite(uint64_t begin, uint64_t end, Which which) {
-        end = std::min(rounded_up(end), file_bytes_);
-        for (uint64_t at = whole_pages_of(begin); at < end; at += sizeof(Piece)) {
-            const auto cached = std::span(cached_->bytes).first(std::min(sizeof(Piece), end - at));
-            // Pages that cannot be read have left the cache, and their readers will get the error.
-            if (file_.read(at, cached) != cached.size()) {
-                if (auto done = rewrite_page_by_page(at, at + cached.size(), which); !done)
-                    return done;
-            } else if (which == Which::all) {
-                if (auto done = write(at, cached); !done) return done;
-            } else if (!is_on_device(at, cached)) {
-                if (auto done = write_with_neighbours(at, cached); !done) return done;
+    Result<void> rewrite_different(uint64_t begin, uint64_t end) {
+        end = std::min(end, file_bytes_);
+        for (uint64_t at = begin; at < end;) {
+            const uint64_t window_end = window_of(at) + kFolioBytesMax;
+            const auto cached = std::span(cached_->bytes)
+                                    .first(std::min({sizeof(Piece), end - at, window_end - at}));
+            if (file_.read(at, cached) == cached.size() && is_on_device(at, cached)) {
+                at += cached.size();
+                continue;
+            }
+            read_window(window_of(at));
+            if (auto done = write_window(); !done) return done;
+            at = window_end;
+        }
+        return sync();
+    }
+
+    // The ranges are in ascending order.
+    Result<void> rewrite_required(const std::vector<RequiredRange>& ranges) {
+        for (const RequiredRange& range : ranges) {
+            for (uint64_t at = whole_pages_of(range.begin); at < std::min(range.end, file_bytes_);
+                 at += page_bytes_) {
+                if (pages_.empty() || window_of(at) != window_begin_) {
+                    if (auto done = write_window(); !done) return done;
+                    read_window(window_of(at));
+                }
+                require((at - window_begin_) / page_bytes_, range.is_delayed);
             }
         }
-        return {};
+        return write_window().and_then([&] { return sync(); });
+    }
+
+  private:
+    // A page that cannot be read has left the cache, and its readers will get the error.
+    enum class Page : uint8_t { unreadable, written_if_different, required };
+
+    static uint64_t window_of(uint64_t offset) { return offset / kFolioBytesMax * kFolioBytesMax; }
+
+    std::span<std::byte> bytes_of(size_t first_page, size_t pages) {
+        const uint64_t offset = first_page * page_bytes_;
+        return std::as_writable_bytes(std::span(window_))
+            .subspan(offset, std::min(pages * page_bytes_, file_bytes_ - window_begin_ - offset));
+    }
+
+    void read_window(uint64_t begin) {
+        window_.resize(kFolioBytesMax / sizeof(Piece));
+        window_begin_ = begin;
+        pages_.assign(rounded_up(std::min(kFolioBytesMax, file_bytes_ - begin)) / page_bytes_,
+                      Page::written_if_different);
+        const auto read = [&](size_t first, size_t count) {
+            const auto bytes = bytes_of(first, count);
+            return file_.read(begin + first * page_bytes_, bytes) == bytes.size();
+        };
+        if (read(0, pages_.size())) return;
+        for (size_t page = 0; page < pages_.size(); ++page)
+            if (!read(page, 1)) pages_[page] = Page::unreadable;
     }
 
     // If the first write of a reserved block fails, ext4 of Linux 7.3 goes on listing the block as
     // delayed, and fails every read of it until it is written or the file system is mounted again.
-    Result<void> zero_lost_blocks(const Extent& extent) {
-        for (uint64_t at = whole_pages_of(extent.begin); at < extent.end;
-             at += system_page_bytes()) {
-            const auto page = std::span(cached_->bytes)
-                                  .first(std::min<uint64_t>(system_page_bytes(), file_bytes_ - at));
-            if (file_.read(at, page)) continue;
-            std::ranges::fill(page, std::byte{0});
-            if (auto done = write(at, page); !done) return done;
+    void require(size_t page, bool is_delayed) {
+        if (pages_[page] == Page::unreadable) {
+            if (!is_delayed) return;
+            std::ranges::fill(bytes_of(page, 1), std::byte{0});
         }
-        return {};
+        pages_[page] = Page::required;
     }
 
-    // A page of zeros over a reserved block equals the device even if its write-back has failed.
-    // SEEK_DATA finds the reserved blocks that have a page in the cache.
-    Result<void> rewrite_cached_pages(const Extent& reserved) {
-        for (auto at = static_cast<off_t>(reserved.begin); std::cmp_less(at, reserved.end);) {
-            const off_t data = ::lseek(file_.descriptor(), at, SEEK_DATA);
-            if ((data < 0 && errno == ENXIO) || std::cmp_greater_equal(data, reserved.end)) break;
-            at = data < 0 ? data : ::lseek(file_.descriptor(), data, SEEK_HOLE);
-            if (at < 0) return failed_to("examine", file_.path());
-            if (auto done = rewrite(static_cast<uint64_t>(data),
-                                    std::min(static_cast<uint64_t>(at), reserved.end), Which::all);
-                !done)
-                return done;
-        }
-        return {};
-    }
-
-    Result<void> finish() const { return has_written_ ? file_.sync() : Result<void>(); }
-
-  private:
-    Result<void> rewrite_page_by_page(uint64_t begin, uint64_t end, Which which) {
-        for (uint64_t at = begin; end - begin > system_page_bytes() && at < end;
-             at += system_page_bytes())
-            if (auto done = rewrite(at, at + 1, which); !done) return done;
-        return {};
-    }
-
-    // A direct write drops a whole folio, whose other pages may have failed too. So they are read
-    // before it, and rewritten if they differ.
-    Result<void> write_with_neighbours(uint64_t offset, Bytes bytes) {
-        const uint64_t begin = offset / kFolioBytesMax * kFolioBytesMax;
-        const uint64_t end = ((offset + bytes.size() - 1) / kFolioBytesMax + 1) * kFolioBytesMax;
-        const uint64_t length = std::min(end, file_bytes_) - begin;
-        std::vector<Piece> pieces((end - begin) / sizeof(Piece));
-        const auto around = std::as_writable_bytes(std::span(pieces)).first(length);
-        if (file_.read(begin, around) != length) return write(offset, bytes);
-        for (uint64_t at = 0; at < length; at += sizeof(Piece)) {
-            const Bytes piece = around.subspan(at, std::min(sizeof(Piece), length - at));
-            if (is_on_device(begin + at, piece)) continue;
-            if (auto done = write(begin + at, piece); !done) return done;
+    // Afterwards there is no window.
+    Result<void> write_window() {
+        const std::vector<Page> pages = std::exchange(pages_, {});
+        const size_t pages_max = sizeof(Piece) / page_bytes_;
+        for (size_t first = 0, end = 0; first < pages.size(); first = end) {
+            const Page kind = pages[first];
+            while (end < pages.size() && end - first < pages_max && pages[end] == kind) ++end;
+            const uint64_t offset = window_begin_ + first * page_bytes_;
+            const Bytes bytes = bytes_of(first, end - first);
+            if (kind == Page::unreadable) continue;
+            if (kind == Page::written_if_different && is_on_device(offset, bytes)) continue;
+            has_written_ = true;
+            if (auto done = write_past_cache(file_, offset, bytes); !done) return done;
         }
         return {};
     }
@@ -164,16 +198,17 @@ class Rewriter {
                std::memcmp(stored_->bytes.data(), bytes.data(), bytes.size()) == 0;
     }
 
-    Result<void> write(uint64_t offset, Bytes bytes) {
-        has_written_ = true;
-        return write_past_cache(file_, offset, bytes);
-    }
+    Result<void> sync() const { return has_written_ ? file_.sync() : Result<void>(); }
 
     const File& file_;
     const NoReadAhead no_read_ahead_;
     const uint64_t file_bytes_ = file_.size();
+    const uint64_t page_bytes_ = system_page_bytes();
     const std::unique_ptr<Piece> cached_ = std::make_unique_for_overwrite<Piece>();
     const std::unique_ptr<Piece> stored_ = std::make_unique_for_overwrite<Piece>();
+    uint64_t window_begin_ = 0;
+    std::vector<Piece> window_;
+    std::vector<Page> pages_;  // Those of the window.
     bool has_written_ = false;
 };
 
@@ -195,18 +230,20 @@ Result<std::unique_ptr<Reload>> Reload::begin(const File& file) {
     });
 }
 
-// On btrfs, SEEK_DATA does not show the cached pages of reserved blocks.
+// On btrfs, SEEK_DATA does not show the cached pages of reserved blocks. All ranges are listed
+// before the first is rewritten, because that changes which pages are in the cache.
 Result<void> Reload::settle_reserved_blocks(const std::vector<Extent>& extents) {
     const bool finds_all = !file_system_of(file_.descriptor()).copies_on_write;
-    Rewriter rewriter(file_);
+    std::vector<RequiredRange> ranges;
     for (const Extent& extent : extents) {
         if (!extent.is_delayed && !extent.is_unwritten) continue;
-        Result<void> done = extent.is_delayed ? rewriter.zero_lost_blocks(extent) : Result<void>();
-        if (done) done = rewriter.rewrite_cached_pages(extent);
-        if (!done) return done;
+        if (extent.is_delayed)
+            ranges.push_back({extent.begin, extent.end, true});
+        else if (auto done = add_cached_pages(file_, extent, ranges); !done)
+            return done;
         if (finds_all) mark_settled(rounded_up(extent.begin), whole_pages_of(extent.end));
     }
-    return rewriter.finish();
+    return Rewriter(file_).rewrite_required(ranges);
 }
 
 void Reload::mark_settled(uint64_t begin, uint64_t end) {
@@ -239,10 +276,7 @@ Result<void> Reload::settle(ByteRange range) {
         while (end < end_of_range && !is_settled_[end]) ++end;
         if (end == first) continue;
         if (end > first + 1 || !starts_to_read(first)) {
-            Rewriter rewriter(file_);
-            auto done =
-                rewriter.rewrite(first * page_bytes, end * page_bytes, Rewriter::Which::different);
-            if (done) done = rewriter.finish();
+            auto done = Rewriter(file_).rewrite_different(first * page_bytes, end * page_bytes);
             if (!done) return done;
         }
         mark_settled(first * page_bytes, end * page_bytes);

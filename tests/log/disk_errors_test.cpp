@@ -622,6 +622,32 @@ TEST_P(DiskErrors, ARestartAfterAnEmulatedRunRewritesOldSegmentsToo) {
     EXPECT_EQ(read_all(must(log.stream("s"))).back().lsn, last);
 }
 
+// A large folio of a copy covers written and reserved blocks, and a direct write drops all of it.
+TEST_P(DiskErrors, ARestartKeepsAllFailedPagesOverReservedBlocks) {
+    must(Log::create(path() / "original", {.pool_bytes = 40 * kMegabyte}));
+    must(must(Log::open(path() / "original")).add_stream("s", Writers::one));
+    must(copy_pool(path() / "original", pool()));
+    remount();
+    fail_unwritten_blocks(pool());
+    std::vector<Lsn> lsns;
+    {
+        OpenOptions emulated;
+        emulated.emulate = Emulate::cache_line;
+        Log log = must(Log::open(pool(), emulated));
+        Stream stream = must(log.stream("s"));
+        lsns = append_patterns(stream, 0, 2500, 8000);
+    }
+    map_as_a_reader(pool());
+    write_back(pool());
+    heal();
+    must(must(Log::open(pool())).close());
+    reader_.reset();
+    remount();
+    Log log = must(Log::open(pool()));
+    EXPECT_TRUE(lsns_in(read_all(must(log.stream("s")))) == lsns);
+    EXPECT_TRUE(must(log.check()).empty());
+}
+
 TEST_P(DiskErrors, ARestartReadsAndWritesLittleAlsoBesideAReader) {
     const auto counted = [](const char* wanted) {
         std::ifstream counters("/proc/thread-self/io");
