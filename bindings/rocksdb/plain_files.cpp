@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "os/durable_file.hpp"
-#include "os/sandbox.hpp"
+#include "os/ownership.hpp"
 
 namespace cinnabar::rocks {
 
@@ -50,14 +50,7 @@ std::optional<std::string> read_head(const Path& path) {
 
 void replace_file(const Path& path, const Path& like, const std::function<std::string()>& next) {
     const auto write = [&](const os::File& file) {
-        if (const auto model = os::status_of(like)) {
-            const bool has_owner = os::change_owner(file.descriptor(), model->st_uid, model->st_gid,
-                                                    os::Need::has_substitute) == 0;
-            const mode_t mode = model->st_mode & 0666;
-            ::fchmod(file.descriptor(), mode);
-            if (!has_owner && os::is_hardened())
-                os::share_with(file.descriptor(), model->st_uid, model->st_gid, mode);
-        }
+        if (const auto model = os::ownership_of(like)) os::set_ownership(file, *model);
         Result<void> done;
         uint64_t offset = 0;
         for (std::string piece; done && !(piece = next()).empty(); offset += piece.size())

@@ -67,7 +67,7 @@ void make_directory(const Folder& folder, const LivePool& pool) {
     }
     constexpr mode_t kMode = 0700;
     if (::mkdir(folder.directory().c_str(), kMode) == 0)
-        os::give_to(os::other_owner_of(os::status_of(folder.root())),
+        os::give_to(os::other_owner_of(folder.root()),
                     value_of(os::File::open(folder.directory(), O_RDONLY | O_NOFOLLOW)));
     else if (errno != EEXIST)
         throw os::failed_to("create", folder.directory()).value();

@@ -233,7 +233,7 @@ void Folder::read_piece(const Piece& piece, std::span<std::byte> to) const {
 void Folder::write(const std::filesystem::path& path, Bytes bytes) const {
     auto done = os::is_allowed_size(bytes.size())
                     ? os::replace_file(path, directory_ / "unfinished", {bytes},
-                                       os::other_owner_of(os::status_of(directory_)))
+                                       os::other_owner_of(directory_))
                     : os::failed_to("write", path, EFBIG);
     if (done) return;
     if (done.error().code == Errc::disk_full && os::is_allowed_size(bytes.size()))
@@ -244,7 +244,7 @@ void Folder::write(const std::filesystem::path& path, Bytes bytes) const {
 Result<os::File> Folder::open_or_create(const std::filesystem::path& path) const {
     const bool is_new = !os::status_of(path);
     auto file = os::File::open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_NONBLOCK);
-    if (file && is_new) os::give_to(os::other_owner_of(os::status_of(directory_)), *file);
+    if (file && is_new) os::give_to(os::other_owner_of(directory_), *file);
     return file;
 }
 

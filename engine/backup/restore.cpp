@@ -171,8 +171,7 @@ void make_files(const Folder& folder, const Listing& listing, const Point& point
                 throw_error(Errc::already_exists, "the region " + quoted(region.path) +
                                                       " already exists; restore into an empty "
                                                       "directory");
-            value_of(os::create_file(region.path, write,
-                                     os::other_owner_of(os::status_of(folder.directory()))));
+            value_of(os::create_file(region.path, write, os::other_owner_of(folder.directory())));
             ++made;
         }
         make_pool(folder, listing, point, to, options, report);

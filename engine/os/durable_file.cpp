@@ -6,7 +6,7 @@
 #include <tuple>
 
 #include "os/file_system.hpp"
-#include "os/sandbox.hpp"
+#include "os/ownership.hpp"
 #include "os/sync_owner.hpp"
 
 namespace cinnabar::os {
@@ -108,19 +108,24 @@ Result<void> rename_durably(const File& file, const path& to, bool replaces) {
         quoted(to) + " was created by another process in the meantime; choose another name");
 }
 
+std::optional<Owner> unless_root(const std::optional<Ownership>& found) {
+    if (!found || found->user == 0) return {};
+    return Owner{found->user, found->group};
+}
+
 }  // namespace
 
-std::optional<Owner> other_owner_of(const std::optional<struct stat>& file) {
-    if (::geteuid() != 0 || !file || file->st_uid == 0) return {};
-    return Owner{file->st_uid, file->st_gid};
+std::optional<Owner> other_owner_of(const File& file) {
+    return ::geteuid() == 0 ? unless_root(ownership_of(file)) : std::nullopt;
+}
+
+std::optional<Owner> other_owner_of(const std::filesystem::path& path) {
+    return ::geteuid() == 0 ? unless_root(ownership_of(path)) : std::nullopt;
 }
 
 void give_to(const std::optional<Owner>& owner, const File& file) {
-    if (!owner) return;
-    if (change_owner(file.descriptor(), owner->user, owner->group, Need::has_substitute) == 0)
-        return;
-    if (const auto status = file.status(); status && is_hardened())
-        share_with(file.descriptor(), owner->user, owner->group, status->st_mode);
+    if (const auto status = owner ? file.status() : std::nullopt)
+        set_ownership(file, {owner->user, owner->group, status->st_mode & ALLPERMS});
 }
 
 Result<std::optional<struct stat>> look_up(const std::filesystem::path& path) {

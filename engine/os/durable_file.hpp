@@ -12,9 +12,10 @@ struct Owner {
     uid_t user = 0;
     gid_t group = 0;
 };
-// Returns nothing unless the caller is root, and the file is another user's.
-std::optional<Owner> other_owner_of(const std::optional<struct stat>& file);
-// It does nothing on a file system without owners, or one that maps root to another user.
+// These return nothing unless the caller is root, and ownership_of() names another user.
+std::optional<Owner> other_owner_of(const File& file);
+std::optional<Owner> other_owner_of(const std::filesystem::path& path);
+// As set_ownership(), with the file's present mode.
 void give_to(const std::optional<Owner>& owner, const File& file);
 
 // The status of a file, or nothing if it does not exist. It follows symbolic links. Unlike

@@ -1,13 +1,10 @@
 #include "os/sandbox.hpp"
 
 #include <linux/capability.h>
-#include <linux/posix_acl.h>
-#include <linux/posix_acl_xattr.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
-#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <array>
@@ -115,23 +112,6 @@ int change_owner(int descriptor, uid_t user, gid_t group, Need need) {
         return ::fchown(descriptor, user, group);
     errno = EPERM;
     return -1;
-}
-
-// The format is little-endian, as all supported processors are.
-void share_with(int descriptor, uid_t user, gid_t group, mode_t mode) {
-    const auto rights = [&](int shift) { return static_cast<uint16_t>(mode >> shift & S_IRWXO); };
-    constexpr auto kNoId = static_cast<uint32_t>(ACL_UNDEFINED_ID);
-    const struct {
-        posix_acl_xattr_header header;
-        std::array<posix_acl_xattr_entry, 6> entries;
-    } list{{POSIX_ACL_XATTR_VERSION},
-           {{{ACL_USER_OBJ, rights(6), kNoId},
-             {ACL_USER, rights(6), user},
-             {ACL_GROUP_OBJ, 0, kNoId},
-             {ACL_GROUP, rights(3), group},
-             {ACL_MASK, static_cast<uint16_t>(rights(6) | rights(3)), kNoId},
-             {ACL_OTHER, rights(0), kNoId}}}};
-    ::fsetxattr(descriptor, "system.posix_acl_access", &list, sizeof list, 0);
 }
 
 }  // namespace cinnabar::os

@@ -26,8 +26,4 @@ bool survives_filter(const std::function<void()>& call, Need need);
 // change, or if the kernel would refuse the change.
 int change_owner(int descriptor, uid_t user, gid_t group, Need need);
 
-// The substitute for change_owner. An access control list gives the user, the group and others the
-// rights that they would have to a file with this owner, group and mode.
-void share_with(int descriptor, uid_t user, gid_t group, mode_t mode);
-
 }  // namespace cinnabar::os

@@ -180,7 +180,7 @@ Result<void> create_pool(const std::filesystem::path& path, const CreateOptions&
     if (auto done = check_options(options); !done) return done;
     auto created = os::create_file(
         path, [&](const auto& temporary) { return write_file(temporary, path, options, fill); },
-        os::other_owner_of(os::status_of(options.copy_of)));
+        os::other_owner_of(options.copy_of));
     if (!created && created.error().code == Errc::disk_full)
         created.error().message += ", or make the pool smaller";
     return created;

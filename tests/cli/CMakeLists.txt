@@ -102,7 +102,7 @@ if(TARGET cinnabar_program)
               live_pool mirror round_trip salvage sentences user_text verbs atomic_oracle jobs raft)
     # These measure time, repeat the searches of tests/verify, or set limits that no sanitizer fits.
     if(NOT CINNABAR_SANITIZE)
-        list(APPEND names bench bench_device bench_page crash failed_checks simulate system)
+        list(APPEND names bench bench_device bench_page crash failed_checks filter simulate system)
     endif()
     foreach(name IN LISTS names)
         add_test(NAME integration.${name}

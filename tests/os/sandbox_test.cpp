@@ -19,7 +19,10 @@
 #include <cstddef>
 #include <cstdlib>
 #include <string>
+#include <tuple>
 #include <vector>
+
+#include "os/ownership.hpp"
 
 namespace cinnabar::os {
 namespace {
@@ -123,7 +126,9 @@ TEST_F(Sandbox, AnEssentialCallIsTriedWithoutClone3) {
 TEST_F(Sandbox, TheSubstituteGivesTheRightsOfAnOwnerAndAGroup) {
     std::string path = "/var/tmp/cinnabar-shared.XXXXXX";
     const int file = ::mkstemp(path.data());
-    share_with(file, 4711, 4712, 0640);
+    EXPECT_EXIT((install_filter({kKillsForOwner}), set_ownership({file, path}, {4711, 4712, 0640}),
+                 ::_exit(0)),
+                testing::ExitedWithCode(0), "");
     const bool has_list = ::fgetxattr(file, "system.posix_acl_access", nullptr, 0) > 0;
     const auto exit_with_rights_of = [&](uid_t user, gid_t group) {
         if (::setgroups(0, nullptr) != 0 || ::setgid(group) != 0 || ::setuid(user) != 0)
@@ -135,6 +140,12 @@ TEST_F(Sandbox, TheSubstituteGivesTheRightsOfAnOwnerAndAGroup) {
         EXPECT_EXIT(exit_with_rights_of(4711, 99), testing::ExitedWithCode(R_OK | W_OK), "");
         EXPECT_EXIT(exit_with_rights_of(99, 4712), testing::ExitedWithCode(R_OK), "");
         EXPECT_EXIT(exit_with_rights_of(99, 0), testing::ExitedWithCode(0), "");
+        const Ownership intended = ownership_of(path).value();
+        EXPECT_EQ(std::tuple(intended.user, intended.group, intended.mode, intended.acl),
+                  std::tuple(4711U, 4712U, 0640U, ""));
+        // The same entries on the file of another user do not name its owner.
+        EXPECT_EQ(::fchown(file, 99, 99), 0);
+        EXPECT_EQ(ownership_of(path).value().user, 99U);
     }
     ::unlink(path.c_str());
     ::close(file);

@@ -7,6 +7,7 @@
 #include <tuple>
 
 #include "base/crc32c.hpp"
+#include "os/ownership.hpp"
 #include "os/reload.hpp"
 #include "pool/file/place.hpp"
 
@@ -152,13 +153,12 @@ Result<void> Archive::give_folder_away() const {
     if (!owner_) return {};
     const auto folder = os::File::open(folder_, O_RDONLY | O_DIRECTORY);
     if (!folder) return fail(folder.error());
-    const auto found = folder->status();
+    const auto found = os::ownership_of(*folder);
     if (!found) return os::failed_to("examine", folder_);
-    const struct stat& status = *found;
-    if (status.st_uid == owner_->user || (status.st_mode & S_IWOTH) != 0) return {};
+    if (found->user == owner_->user || (found->mode & S_IWOTH) != 0) return {};
     if (std::error_code error; !fs::is_symlink(folder_, error) && fs::is_empty(folder_, error))
         os::give_to(owner_, *folder);
-    else if ((status.st_mode & S_IWGRP) == 0 || (status.st_gid == 0 && owner_->group != 0))
+    else if ((found->mode & S_IWGRP) == 0 || (found->group == 0 && owner_->group != 0))
         return fail(Errc::permission, "the pool's owner, user " + std::to_string(owner_->user) +
                                           ", cannot write to " + quoted(folder_) +
                                           "; name a new folder, or run chown -R on this one");

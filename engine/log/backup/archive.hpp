@@ -59,7 +59,7 @@ class Archive {
     std::filesystem::path path_of(uint32_t stream, uint64_t base_lsn) const;
 
     // What root creates through this object will belong to the owner of the pool's file.
-    void create_for(const os::File& pool) { owner_ = os::other_owner_of(pool.status()); }
+    void create_for(const os::File& pool) { owner_ = os::other_owner_of(pool); }
     // Creates the folder if it is missing, and marks it as the pool's. Errors: invalid_argument (it
     // is the archive of another pool), permission (that user could not write to it), and those of
     // the system.

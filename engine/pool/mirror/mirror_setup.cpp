@@ -1,5 +1,5 @@
 #include "pool/mirror/mirror_setup.hpp"
-#include "os/sandbox.hpp"
+#include "os/ownership.hpp"
 #include "pool/file/place.hpp"
 
 #include "pool/catalogue/superblock.hpp"
@@ -57,23 +57,6 @@ std::filesystem::path follow_links(std::filesystem::path path) {
     return path;
 }
 
-// The users of one file need the other too. Only root can give a file away, and another caller's
-// file stays private unless it can join the group.
-void copy_access(int from, int to) {
-    struct stat status = {};
-    if (::fstat(from, &status) != 0) return;
-    const auto give_to = [&](uid_t user) {
-        return os::change_owner(to, user, status.st_gid, os::Need::has_substitute) == 0;
-    };
-    if (give_to(status.st_uid)) {
-        ::fchmod(to, status.st_mode & DEFFILEMODE);
-        return;
-    }
-    if (give_to(static_cast<uid_t>(-1))) ::fchmod(to, status.st_mode & DEFFILEMODE);
-    if (os::is_hardened())
-        os::share_with(to, status.st_uid, status.st_gid, status.st_mode & DEFFILEMODE);
-}
-
 Result<void> check_adoptable(const Member& own, const Member& other) {
     if (auto read = own.check_read().and_then([&] { return other.check_read(); }); !read)
         return read;
@@ -115,8 +98,9 @@ Result<void> make_partner(const std::filesystem::path& source, const std::filesy
     const auto fill = [&](const std::filesystem::path& temporary) -> Result<void> {
         const os::Descriptor file = os::Descriptor::open(temporary, O_RDWR | O_CREAT | O_EXCL);
         if (!file.valid()) return os::failed_to("create", target);
-        copy_access(from.descriptor(), file.get());
         const os::File to(file.get(), target);
+        // The users of one file need the other too.
+        if (const auto model = os::ownership_of(from)) os::set_ownership(to, *model);
         const ByteRange whole{0, pool->file_bytes()};
         return resize_and_allocate(to, whole.length_bytes)
             .and_then([&] { return copy_range(from, to, whole); })

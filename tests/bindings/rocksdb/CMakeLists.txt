@@ -2,6 +2,7 @@
 cinnabar_tests_start(cinnabar_program)
 
 cinnabar_test(rocksdb SOURCES api_test.cpp LIBRARIES rocksdb log UNOPTIMISED)
+cinnabar_test(rocksdb_files SOURCES plain_files_test.cpp LIBRARIES cinnabar_wal_pool UNOPTIMISED)
 if(NOT TARGET cinnabar_program OR NOT TARGET cinnabar_crash_directory OR CINNABAR_SANITIZE)
     return()
 endif()
