@@ -13,6 +13,7 @@
 #include <cstdlib>
 #include <string>
 #include <string_view>
+#include <tuple>
 
 #include "os/file.hpp"
 #include "os/thread.hpp"
@@ -67,12 +68,28 @@ pid_t start_child(Need need) {
     return static_cast<pid_t>(::syscall(SYS_clone, 0L, 0L, 0L, 0L, 0L));
 }
 
-// A fork takes long in a large process, so a success is remembered.
-bool survives_fchown(Need need) {
-    static std::atomic<bool> has_survived = false;
-    if (!has_survived)
-        has_survived = survives_filter([] { ::syscall(SYS_fchown, -1, -1, -1); }, need);
-    return has_survived;
+// A call that changes an owner. A filter may tell such calls apart.
+struct OwnerCall {
+    void (*try_without_effect)();
+    std::atomic<bool> has_survived = false;  // A fork takes long in a large process.
+};
+
+// Runs `change`, which makes that call, unless it is needless or may kill the process.
+int change_owner_with(OwnerCall& call, const struct stat& now, uid_t user, gid_t group, Need need,
+                      const std::function<int()>& change) {
+    constexpr auto kSameUser = static_cast<uid_t>(-1);
+    constexpr auto kSameGroup = static_cast<gid_t>(-1);
+    const bool keeps_user = user == now.st_uid || user == kSameUser;
+    if (keeps_user && (group == now.st_gid || group == kSameGroup)) return 0;
+    if (!is_hardened()) return change();
+    const bool joins_own_group = keeps_user && (group == ::getegid() || ::group_member(group) != 0);
+    if ((joins_own_group || has_capability(CAP_CHOWN)) &&
+        (call.has_survived || survives_filter(call.try_without_effect, need))) {
+        call.has_survived = true;
+        return change();
+    }
+    errno = EPERM;
+    return -1;
 }
 
 }  // namespace
@@ -101,17 +118,19 @@ bool survives_filter(const std::function<void()>& call, Need need) {
 }
 
 int change_owner(int descriptor, uid_t user, gid_t group, Need need) {
-    constexpr auto kSameUser = static_cast<uid_t>(-1);
-    constexpr auto kSameGroup = static_cast<gid_t>(-1);
+    static constinit OwnerCall call{[] { ::syscall(SYS_fchown, -1, -1, -1); }};
     struct stat now = {};
     if (::fstat(descriptor, &now) != 0) return -1;
-    const bool keeps_user = user == now.st_uid || user == kSameUser;
-    if (keeps_user && (group == now.st_gid || group == kSameGroup)) return 0;
-    const bool joins_own_group = keeps_user && (group == ::getegid() || ::group_member(group) != 0);
-    if (!is_hardened() || ((joins_own_group || has_capability(CAP_CHOWN)) && survives_fchown(need)))
-        return ::fchown(descriptor, user, group);
-    errno = EPERM;
-    return -1;
+    return change_owner_with(call, now, user, group, need,
+                             [&] { return ::fchown(descriptor, user, group); });
+}
+
+int change_owner_at(const char* path, uid_t user, gid_t group, Need need) {
+    static constinit OwnerCall call{[] { std::ignore = ::lchown("", 0, 0); }};
+    struct stat now = {};
+    if (::lstat(path, &now) != 0) return -1;
+    return change_owner_with(call, now, user, group, need,
+                             [&] { return ::lchown(path, user, group); });
 }
 
 }  // namespace cinnabar::os

@@ -25,5 +25,7 @@ bool survives_filter(const std::function<void()>& call, Need need);
 // As fchown. It gives EPERM if the filter may kill for that. It starts no child if nothing would
 // change, or if the kernel would refuse the change.
 int change_owner(int descriptor, uid_t user, gid_t group, Need need);
+// The same for lchown, which has a trial of its own.
+int change_owner_at(const char* path, uid_t user, gid_t group, Need need);
 
 }  // namespace cinnabar::os

@@ -124,6 +124,22 @@ class Filtered(ProgramTest):
         for path in place.rglob("*"):
             self.expect_rights(path)
 
+    def test_atomic_copies_links_and_special_files(self):
+        folder = self.top / "folder"
+        folder.mkdir()
+        for name, owner in ("own", 0), ("foreign", USER):
+            (folder / name).symlink_to("file")
+            os.mkfifo(folder / f"{name}-pipe")
+            for path in folder / name, folder / f"{name}-pipe":
+                os.lchown(path, owner, owner)
+        # A filter may tell the calls apart.
+        for options in NO_CHOWN, under_filter(lchown=KILL), NO_CLONE3:
+            self.expect(OK, "atomic", "--copy", folder, "--", "sh", "-c", "echo 1 >> file",
+                        cwd=folder, **options)
+        self.assertEqual((folder / "file").read_text(), "1\n" * 3)
+        self.ok("atomic", "--copy", folder, "--", "mv", "foreign", "moved", cwd=folder, **NO_CLONE3)
+        self.assertEqual((folder / "moved").lstat().st_uid, USER)
+
 
 if __name__ == "__main__":
     unittest.main()

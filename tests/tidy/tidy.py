@@ -43,6 +43,8 @@ ONLY_IN = (
      ("engine/os/sync_owner.cpp", "engine/crashkit", "bench", "tests", "tools/cli/preload",
       "bindings/examples"),
      "a file's syncs and write-backs belong to its os::SyncOwner, which remembers an error"),
+    (r"\b([fl]?chown|fchownat)\s*\(", ("engine/os/sandbox.cpp", "bench", "tests"),
+     "a filter may kill for a change of owner; use os::change_owner or os::set_ownership"),
     # The crash tester runs the program's processes, and interposes these calls in them.
     (r"(?<![\w>])::(open|openat|creat|v?fork|_Fork)\s*\(|\b(fopen|ofstream|fstream(?!>))\b",
      ("engine/os", "engine/crashkit", "engine/verify", "bindings/examples", "bench", "tests",

@@ -9,6 +9,7 @@
 
 #include "cinnabar/files.hpp"
 #include "interruption.hpp"
+#include "os/sandbox.hpp"
 
 namespace cinnabar::tool {
 
@@ -128,7 +129,8 @@ void FolderCopy::finish_entry(const std::string& path, const struct statx& origi
             origin.flawed = services::metadata_of(file);
         }
     } else {
-        if (::lchown(to.c_str(), original.stx_uid, original.stx_gid) != 0)
+        if (os::change_owner_at(to.c_str(), original.stx_uid, original.stx_gid,
+                                os::Need::essential) != 0)
             origin.flaw = "cannot keep the owner of " + in_quotes(from.native());
         if (const auto set =
                 caught([&] { services::set_attributes_at(to, services::attributes_at(from)); });

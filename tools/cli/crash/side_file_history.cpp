@@ -2,10 +2,10 @@
 
 #include <algorithm>
 #include <cstdio>
-#include <tuple>
 
 #include "crashkit/directory/paths.hpp"
 #include "os/file.hpp"
+#include "os/sandbox.hpp"
 
 namespace cinnabar::tool {
 
@@ -127,7 +127,8 @@ Result<void> SideFileHistory::replace(const std::string& path, File& file) {
     if (!copy) return fail(copy.error());
     const Observation* const like = file.attributes;
     ::fchmod(copy->descriptor(), S_IRWXU | (like != nullptr ? like->mode : 0));
-    if (like != nullptr) std::ignore = ::fchown(copy->descriptor(), like->owner, like->group);
+    if (like != nullptr)
+        os::change_owner(copy->descriptor(), like->owner, like->group, os::Need::essential);
     return copy->write(0, std::as_bytes(std::span(*file.content)));
 }
 

@@ -8,6 +8,8 @@
 #include <chrono>
 #include <vector>
 
+#include "os/sandbox.hpp"
+
 namespace cinnabar::crash::directory {
 
 namespace {
@@ -58,8 +60,11 @@ void set_attributes(const std::string& path, const Attributes& attributes,
                     std::set<std::string>& refused) {
     const char* const file = path.c_str();
     const bool is_link = S_ISLNK(attributes.mode);
-    if (::lchown(file, attributes.owner, attributes.group) != 0) {
-        const bool has_group = ::lchown(file, static_cast<uid_t>(-1), attributes.group) == 0;
+    const auto give_to = [&](uid_t user) {
+        return os::change_owner_at(file, user, attributes.group, os::Need::essential) == 0;
+    };
+    if (!give_to(attributes.owner)) {
+        const bool has_group = give_to(static_cast<uid_t>(-1));
         refused.insert(has_group ? "owners" : "owners and groups");
     }
     const std::vector<std::string> present = extended_names(path, false);
