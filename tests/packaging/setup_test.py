@@ -21,7 +21,7 @@ STAND_INS = {
                  'printf "%s:\\n  Candidate: 1\\n" "$name"; done',
     "service": 'echo "service $*" >> "$SAID"',
     "update-rc.d": 'echo "update-rc.d $*" >> "$SAID"',
-    "cmake": "exit 42",
+    "cmake": 'echo "$*" > configured; exit 42',
     "etcd": "",
 }
 # No other program of this machine can be reached.
@@ -107,6 +107,16 @@ class Setup(unittest.TestCase):
         self.assertNotRegex(" ".join(installed), "grpc|proto|rocksdb|libpq|python|pybind")
         self.assertIn("libgrpc++-dev",
                       self.run_tool(42, "tools/try", "--all", root=True, missing="all")[1])
+
+    def test_try_looks_for_grpc_only_with_all_and_then_keeps_it(self):
+        def options(*words):
+            self.run_tool(42, "tools/try", *words, root=True, missing="")
+            return (self.folder / "configured").read_text("utf-8")
+        self.assertIn("-DCINNABAR_WITH_GRPC=OFF -DCINNABAR_WITH_PYTHON=OFF", options())
+        (self.folder / "build/try").mkdir(parents=True)
+        (self.folder / "build/try/CMakeCache.txt").touch()
+        self.assertIn("-DCINNABAR_WITH_GRPC=AUTO -DCINNABAR_WITH_PYTHON=AUTO", options("--all"))
+        self.assertNotIn("CINNABAR_WITH", options())
 
     def test_only_a_bundle_and_the_tests_need_patchelf(self):
         for words in ["--bundle"], []:
