@@ -35,6 +35,9 @@ target_link_libraries(cinnabar_bench_force
     PRIVATE cinnabar_flags PkgConfig::PMEM PkgConfig::PMEMOBJ cinnabar::node
             $<$<TARGET_EXISTS:PkgConfig::PMEMLOG>:PkgConfig::PMEMLOG>
             $<$<TARGET_EXISTS:PkgConfig::URING>:PkgConfig::URING>)
+if(CINNABAR_PROGRAM_ALONE)    # Outside the job pool of tools/try, this long unit starts early.
+    set_property(TARGET cinnabar_bench_force PROPERTY JOB_POOL_COMPILE)
+endif()
 
 # It measures nothing, so it is not worth optimising.
 add_library(cinnabar_bench_compare STATIC compare/compare.cpp compare/figures.cpp)

@@ -13,7 +13,7 @@ add_library(cinnabar_tool STATIC
 if(NOT CINNABAR_SANITIZE)
     target_compile_options(cinnabar_tool PRIVATE $<$<CONFIG:Release,RelWithDebInfo>:-O1>)
 endif()
-if(CINNABAR_PROGRAM_ALONE)    # Outside the job pool of tools/try, this longest unit starts first.
+if(CINNABAR_PROGRAM_ALONE)    # Outside the job pool of tools/try, this long unit starts early.
     set_property(TARGET cinnabar_tool PROPERTY JOB_POOL_COMPILE)
 endif()
 target_include_directories(cinnabar_tool PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}
