@@ -4,6 +4,7 @@
 // in time, so they agree better than two runs do. The noise of a side is therefore the whole
 // distance between its quartiles, and more if it has few rounds. If it has several runs, it is at
 // least twice the distance from their median to the run that is nearest to the other side.
+// A figure has stayed the same only if the noise is too small to hide a change above the threshold.
 // Distances are logarithms of ratios, so that swapping the sides only swaps better and worse.
 #include "compare/compare.hpp"
 
@@ -45,7 +46,7 @@ struct Change {
     const Figure* figure;
     double before, after;
     std::optional<double> noise_percent;
-    std::string verdict;  // It is worse, better, same or unknown.
+    std::string verdict;  // It is worse, better, same, noisy or unknown.
 
     double percent() const { return 100 * (after / before - 1); }
 };
@@ -56,13 +57,15 @@ Change change_of(const std::string& row, const Figure& before, const Figure& aft
     Change change = {row, &after, from.median, to.median, {}, "unknown"};
     if (!from.noise_below || !from.noise_above || !to.noise_below || !to.noise_above) return change;
     // Both limits are compared with the change as it is printed.
-    const double noise = to.median < from.median ? *from.noise_below + *to.noise_above
-                                                 : *from.noise_above + *to.noise_below;
-    change.noise_percent = 100 * std::abs(std::expm1(to.median < from.median ? -noise : noise));
-    if (std::abs(change.percent()) <= std::max(*change.noise_percent, threshold_percent))
-        change.verdict = "same";
-    else
+    const double hidden_fall = -100 * std::expm1(-(*from.noise_below + *to.noise_above));
+    const double hidden_rise = 100 * std::expm1(*from.noise_above + *to.noise_below);
+    change.noise_percent = to.median < from.median ? hidden_fall : hidden_rise;
+    if (std::abs(change.percent()) > std::max(*change.noise_percent, threshold_percent)) {
         change.verdict = (to.median > from.median) == after.is_higher_better ? "better" : "worse";
+    } else {
+        change.noise_percent = std::max(hidden_fall, hidden_rise);
+        change.verdict = *change.noise_percent > threshold_percent ? "noisy" : "same";
+    }
     return change;
 }
 
@@ -73,6 +76,7 @@ struct Comparison {
     size_t count(std::string_view verdict) const {
         return static_cast<size_t>(std::ranges::count(changes, verdict, &Change::verdict));
     }
+    size_t unjudged() const { return count("noisy") + count("unknown"); }
 };
 
 Comparison pair_rows(const Results& before, const Results& after, const CompareOptions& options) {
@@ -168,18 +172,17 @@ std::string side_text(const Results& results) {
 }
 
 std::string summary_text(const Comparison& all, const CompareOptions& options, bool has_one_run) {
-    std::vector<double> noises;
-    for (const Change& change : all.changes)
-        if (change.noise_percent) noises.push_back(*change.noise_percent);
-    std::string text =
-        "\nOf " + counted(all.changes.size(), "figure") +
-        formatted(": %zu worse, %zu better, %zu within the noise or %g%%.\n", all.count("worse"),
-                  all.count("better"), all.count("same"), options.threshold_percent);
-    if (const double usual = quartiles(noises).median; usual > options.threshold_percent)
-        text += "The noise typically hides a change of up to " + percent_text(usual) + ".\n";
+    std::string text = "\nOf " + counted(all.changes.size(), "figure") +
+                       formatted(": %zu worse, %zu better, %zu within %g%%, %zu not judged.\n",
+                                 all.count("worse"), all.count("better"), all.count("same"),
+                                 options.threshold_percent, all.unjudged());
+    if (all.count("noisy") != 0)
+        text += "In " + counted(all.count("noisy"), "figure") +
+                formatted(", the noise could hide a change of more than %g%%.\n",
+                          options.threshold_percent);
     if (all.count("unknown") != 0)
-        text += counted(all.count("unknown"), "figure") +
-                " could not be judged, which takes three rounds or three runs.\n";
+        text += "For " + counted(all.count("unknown"), "figure") +
+                ", the noise is not known. That takes three rounds or three runs.\n";
     if (has_one_run && all.count("worse") + all.count("better") != 0)
         text += "Runs differ more than their rounds. To be sure, append several to each file.\n";
     return text;
@@ -193,6 +196,9 @@ std::string comparison_failure(const Comparison& all) {
         return "the new results lack the row '" + all.missing[0] + "'; --only leaves rows out";
     if (all.count("unknown") == all.changes.size())
         return "no figure could be judged; measure at least three rounds";
+    if (all.unjudged() == all.changes.size())
+        return "no figure could be judged, because the noise exceeds the threshold; measure longer "
+               "or on a quieter machine, or raise --threshold";
     return "";
 }
 
@@ -247,8 +253,9 @@ Result<Report> compare_results(const Results& before, const Results& after,
                 .append(name)
                 .append(formatted(" was %s, and is %s\n", old.c_str(), value.c_str()));
     text += changes_text(all, "worse", "WORSE") + changes_text(all, "better", "Better");
-    if (options.is_verbose)
-        text += changes_text(all, "same", "No change") + changes_text(all, "unknown", "Not judged");
+    if (options.is_verbose) text += changes_text(all, "same", "No change");
+    text += changes_text(all, "noisy", "NOT JUDGED: too noisy") +
+            changes_text(all, "unknown", "NOT JUDGED: too few rounds");
     const size_t most = options.is_verbose ? SIZE_MAX : 5;
     text += names_text(all.failed, "FAILED in the new results", most) +
             names_text(all.missing, "MISSING in the new results", most) +

@@ -14,7 +14,7 @@ struct CompareOptions {
     std::vector<std::string> only = {};  // A row's name must contain one of them, if there are any.
     bool is_verbose = false;             // The text also lists what has not changed.
     // The report has a failure if a figure is worse, if a row has failed or is missing in the new
-    // results, or if nothing could be judged.
+    // results, or if every figure is too noisy or has too few rounds to be judged.
     bool fails_if_worse = false;
 };
 

@@ -57,8 +57,8 @@ class Compare(ProgramTest):
                          "noisy": around(100, 0.2)})
         new = force_run({"noisy": around(150, 0.2), "slightly": around(104, 0),
                          "faster": around(80), "slower": around(120)})
-        self.assertEqual(self.verdicts(old, new), ["same", "same", "better", "worse"])
-        self.assertEqual(self.verdicts(new, old), ["better", "worse", "same", "same"])
+        self.assertEqual(self.verdicts(old, new), ["noisy", "same", "better", "worse"])
+        self.assertEqual(self.verdicts(new, old), ["better", "worse", "same", "noisy"])
         self.assertEqual(self.verdicts(old, new, "--threshold", " 2.5 %")[1], "worse")
         self.assertRegex(self.compare(OK, old, new).stdout.decode(),
                          r"WORSE .*\n  slower, 256 B: time +100 ns +120 ns +\+20% +4.1%\n")
@@ -66,6 +66,29 @@ class Compare(ProgramTest):
         self.assertIn(b"1 figure is worse", done.stderr)
         self.compare(OK, old, new, "--fail-if-worse", "--threshold", "25")
         self.compare(OK, old, new, "--fail-if-worse", "--only", "faster", "--only", "noisy")
+
+    def test_runs_that_are_too_noisy_to_show_a_change_do_not_pass(self):
+        old = force_run({"a": around(100, 0.2), "b": [100]})
+        for median in 70, 100, 150:
+            new = force_run({"a": around(median, 0.2), "b": [100]})
+            done = self.compare(VIOLATION, old, new, "--fail-if-worse")
+            self.assertIn(b"no figure could be judged, because the noise exceeds", done.stderr)
+            self.assertRegex(done.stdout, rb"too noisy .*\n  a, 256 B: time .* 125%\n")
+            self.assertRegex(done.stdout, rb"too few rounds .*\n  b, 256 B: time ")
+            self.assertFalse(self.document(old, new)["passed"])
+            self.compare(OK, old, new, "--fail-if-worse", "--threshold", "126")
+
+    def test_noisy_rows_are_named_beside_those_that_pass(self):
+        run = force_run({"steady": around(100), **{f"n{i}": around(100, 0.2) for i in range(9)}})
+        text = self.compare(OK, run, run, "--fail-if-worse").stdout.decode()
+        for i in range(9):
+            self.assertIn(f"  n{i}, 256 B: time", text.partition("NOT JUDGED: too noisy")[2])
+        self.assertIn("1 within 5%, 9 not judged.\nIn 9 figures, the noise could hide", text)
+        self.compare(VIOLATION, run, run, "--fail-if-worse", "--only", "n0")
+
+    def test_a_small_gain_does_not_cover_noise_on_the_worse_side(self):
+        old = [force_run({"a": around(time, 0)}) for time in (100, 100, 150)]
+        self.assertEqual(self.verdicts(old, force_run({"a": around(99, 0)})), ["noisy"])
 
     def test_a_run_that_is_even_worse_hides_no_change(self):
         old = [force_run({"a": around(100)})] * 3
@@ -91,7 +114,8 @@ class Compare(ProgramTest):
                                              for _ in range(rounds)] for row in range(300)})
             old = run(100, old_rounds)
             with self.subTest(rounds=(old_rounds, new_rounds)):
-                self.assertGreaterEqual(self.verdicts(old, run(100, new_rounds)).count("same"), 297)
+                found = self.verdicts(old, run(100, new_rounds))
+                self.assertLessEqual(found.count("worse") + found.count("better"), 3)
                 if old_rounds > 5:
                     self.assertGreaterEqual(self.verdicts(old, run(200, new_rounds)).count("worse"),
                                             297)
@@ -100,7 +124,7 @@ class Compare(ProgramTest):
         def runs(*medians):
             return [force_run({"a": around(median)}) for median in medians]
         self.assertEqual(self.verdicts(runs(100), runs(120)), ["worse"])
-        self.assertEqual(self.verdicts(runs(100, 125, 90), runs(120, 95, 130)), ["same"])
+        self.assertEqual(self.verdicts(runs(100, 125, 90), runs(120, 95, 130)), ["noisy"])
         found = self.document(runs(100, 103, 98), runs(130, 120, 121))
         self.assertEqual([(one["old"], one["new"], one["verdict"]) for one in found["changes"]],
                          [(100, 121, "worse")])
@@ -139,7 +163,7 @@ class Compare(ProgramTest):
         text = self.compare(VIOLATION, old, new, "--fail-if-worse").stdout
         self.assertIn(b"processor was Xeon, and is Atom", text)
         self.assertIn(b"EMULATED", text)
-        self.assertEqual(self.verdicts(old, new, "--relative"), ["same"])
+        self.assertEqual(self.verdicts(old, new, "--relative", "--threshold", "50"), ["same"])
 
     def test_each_figure_of_the_released_results_has_its_direction(self):
         self.assertEqual(len(RELEASED), 8)
@@ -150,7 +174,8 @@ class Compare(ProgramTest):
             with self.subTest(path.name):
                 same = self.ok_json("bench", "compare", path, path)["changes"]
                 self.assertEqual(len({change["row"] for change in same}), rows)
-                self.assertLessEqual({change["verdict"] for change in same}, {"same", "unknown"})
+                self.assertLessEqual({change["verdict"] for change in same},
+                                     {"same", "noisy", "unknown"})
                 for words in [], ["--relative"]:
                     for change in self.document(scaled(run, 1), scaled(run, 2), *words)["changes"]:
                         is_rate = change["figure"].endswith("_per_s") or change["figure"] in (

@@ -383,11 +383,11 @@ void add_compare(CLI::App& group, Chosen& chosen) {
         ->required();
     app->add_flag("--fail-if-worse", verb->options.fails_if_worse,
                   "Exit with 8 if a figure is worse, if a row has failed or is missing in NEW, or "
-                  "if no figure can be judged");
+                  "if all figures are too noisy to judge");
     app->add_option_function<std::string>(
            "--threshold",
            [verb](const std::string& text) { verb->options.threshold_percent = percent_of(text); },
-           "Ignore changes up to this size, however small the noise is [5]")
+           "Ignore changes up to this size; a figure with more noise is never called unchanged [5]")
         ->type_name("PERCENT");
     app->add_flag(
         "--relative", verb->is_relative,
