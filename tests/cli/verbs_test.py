@@ -359,6 +359,20 @@ class Help(ProgramTest):
         for typed in "frob", "x", "info p --nonsense":
             self.assertNotIn(b"did you mean", self.expect(USAGE, *typed.split()).stderr)
 
+    def test_a_mistyped_option_is_named_instead_of_its_consequences(self):
+        for typed, named in (("grow p --siz 1M", "--siz (did you mean '--size'?)"),
+                             ("grow --siz=1M", "--siz=1M (did you mean '--size'?)"),
+                             ("grow p -size 1M", "-size (did you mean '--size'?)"),
+                             ("create p --sise 1M", "--sise (did you mean '--size'?)"),
+                             ("append p --jsno", "--jsno (did you mean '--json'?)"),
+                             ("stream add p --jsno", "--jsno (did you mean '--json'?)"),
+                             ("crash run --dri d -- ls -l", "--dri (did you mean '--dir'?)"),
+                             ("grow p --nonsense 1M", "--nonsense")):
+            with self.subTest(typed):
+                said = self.expect(USAGE, *typed.split(), cwd=self.folder).stderr.decode()
+                self.assertIn(f": unexpected argument: {named}; see: ", said)
+        self.assertIn(b"--size is missing; see", self.expect(USAGE, "grow", "--", "--siz").stderr)
+
     def test_the_manual_has_a_page_for_every_verb(self):
         subprocess.run([sys.executable, "-B", self.PACKAGE / "manual.py", os.path.dirname(PROGRAM),
                         self.folder], check=True)

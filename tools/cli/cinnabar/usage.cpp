@@ -106,11 +106,16 @@ std::optional<std::string> unknown_verb(const CLI::App& group, const std::string
            did_you_mean(verb_like(word, group));
 }
 
-// Returns the option that is closest to the first unknown one.
-std::string meant_option(const CLI::App& verb) {
-    for (const std::string& word : verb.remaining())
-        if (word.starts_with("--")) return option_like(word.substr(0, word.find('=')), verb);
-    return "";
+// Names the first unknown option. CLI11 would report its consequences first: the intended option is
+// missing, or its value is taken for a positional argument.
+std::optional<std::string> unknown_option(const CLI::App& verb) {
+    for (const std::string& word : verb.remaining()) {
+        if (word == "--") break;
+        if (word.size() > 1 && word.starts_with('-'))
+            return "unexpected argument: " + word +
+                   did_you_mean(option_like(word.substr(0, word.find('=')), verb));
+    }
+    return std::nullopt;
 }
 
 // The words after "--" are another program's.
@@ -140,7 +145,7 @@ ExitCode end_with_parse_error(const CLI::App& program, const CLI::ParseError& er
                               char** argv) {
     const CLI::App& verb = parsed_verb(program);
     if (error.get_exit_code() != 0)
-        return end_with_usage(words_of(error) + did_you_mean(meant_option(verb)) +
+        return end_with_usage(unknown_option(verb).value_or(words_of(error)) +
                                   "; see: " + command_of(verb) + " --help",
                               argc, argv);
     const bool is_version = dynamic_cast<const CLI::CallForVersion*>(&error) != nullptr;
