@@ -1,16 +1,21 @@
 #include "cinnabar/metrics.hpp"
 
+#include <netdb.h>
 #include <prometheus/collectable.h>
 #include <prometheus/exposer.h>
 #include <prometheus/metric_family.h>
+#include <sys/socket.h>
 
+#include <cerrno>
 #include <cstdint>
 #include <cstdlib>
 #include <sstream>
+#include <system_error>
 #include <utility>
 
 #include "log/metrics/log_families.hpp"
 #include "node/operator/metric_families.hpp"
+#include "os/file.hpp"
 #include "raft/metrics.hpp"
 
 namespace cinnabar {
@@ -63,6 +68,41 @@ bool has_invalid_port(const std::string& address) {
     return false;
 }
 
+// The HTTP server gives no reason when it cannot listen, so this binds the address itself.
+std::string why_not_listening(const std::string& address) {
+    const size_t colon = address.rfind(':');
+    std::string host = colon == address.npos ? "0.0.0.0" : address.substr(0, colon);
+    const std::string port = address.substr(colon + 1);
+    const bool has_brackets = host.starts_with('[') && host.ends_with(']');
+    if (has_brackets) host = host.substr(1, host.size() - 2);
+    if (host.empty() || host.find_first_of("[]/,") != host.npos ||
+        has_brackets != (host.find(':') != host.npos) || port.empty() ||
+        port.find_first_not_of("0123456789") != port.npos)
+        return "write HOST:PORT, such as 127.0.0.1:9464; only an IPv6 host has brackets";
+
+    addrinfo hints = {}, *found = nullptr;
+    hints.ai_socktype = SOCK_STREAM;
+    if (const int error = ::getaddrinfo(host.c_str(), port.c_str(), &hints, &found); error != 0)
+        return std::string("the host was not found: ") + ::gai_strerror(error);
+    const std::unique_ptr<addrinfo, void (*)(addrinfo*)> all(found, ::freeaddrinfo);
+    while (found->ai_family != AF_INET && found->ai_next != nullptr) found = found->ai_next;
+
+    const auto probe =
+        os::Descriptor::adopt(::socket(found->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
+    const int yes = 1;
+    if (!probe.valid() ||
+        ::setsockopt(probe.get(), SOL_SOCKET, SO_REUSEADDR, &yes, sizeof yes) != 0 ||
+        ::bind(probe.get(), found->ai_addr, found->ai_addrlen) != 0) {
+        if (errno == EADDRINUSE) return "the address is in use";
+        if (errno == EADDRNOTAVAIL) return "the host is not an address of this machine";
+        return std::generic_category().message(errno);
+    }
+    if (found->ai_family != AF_INET6) return "the HTTP server of prometheus-cpp did not start";
+    return "the installed prometheus-cpp cannot listen on IPv6; use an IPv4 address, such as "
+           "127.0.0.1:" +
+           port;
+}
+
 }  // namespace
 
 std::string metrics_text(Node& node) {
@@ -113,8 +153,7 @@ Result<std::unique_ptr<MetricsServer>> MetricsServer::Parts::serve(
         return std::unique_ptr<MetricsServer>(new MetricsServer(std::move(parts)));
     } catch (const std::exception&) {
         return fail(Errc::io,
-                    "cannot serve metrics at '" + address +
-                        "': the address is in use, or is not a HOST:PORT of this machine");
+                    "cannot serve metrics at '" + address + "': " + why_not_listening(address));
     }
 }
 

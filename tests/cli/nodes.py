@@ -62,9 +62,9 @@ class NodesTest(ProgramTest):
         self.served = json.loads(next(line for line in self.said(9).splitlines() if line[0] == "{"))
         return process
 
-    def request(self, port, path):
+    def request(self, port, path, host="127.0.0.1"):
         """Returns the status and the body."""
-        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=20)) as link:
+        with contextlib.closing(http.client.HTTPConnection(host, port, timeout=20)) as link:
             link.request("GET", path)
             response = link.getresponse()
             return response.status, response.read().decode()

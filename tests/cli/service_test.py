@@ -67,6 +67,37 @@ class Notifications(NodesTest):
                 self.assertEqual(node.wait(20), OK)
 
 
+class Addresses(NodesTest):
+    def test_a_refused_metrics_address_has_its_own_reason(self):
+        taken = self.enterContext(socket.create_server(("127.0.0.1", 0))).getsockname()[1]
+        malformed = "127.0.0.1", "127.0.0.1:", "::1:0", "[::1]", "[127.0.0.1]:0", "tcp://[::1]:0"
+        for address, why in ((f"127.0.0.1:{taken}", "the address is in use"),
+                             ("[::1]:70000", "the port must be 0 to 65535"),
+                             *((address, "write HOST:PORT") for address in malformed)):
+            with self.subTest(address):
+                node = self.start_serving(DIRECT_CONFIG + f'metrics = "{address}"')
+                self.assertEqual(node.wait(20), IO)
+                self.assertIn(f"cannot serve metrics at '{address}': {why}", self.said(9))
+
+    def test_ipv6_is_served_or_named_as_the_obstacle(self):
+        try:
+            socket.create_server(("::1", 0), family=socket.AF_INET6).close()
+        except OSError:
+            self.skipTest("this machine has no IPv6")
+        config = DIRECT_CONFIG.replace("ipc://9", "tcp://[::1]:0") + 'health = "[::1]:0"\n'
+        node = self.serve(config)
+        self.assertEqual(self.listed("--node", self.served["address"], "--plain-text"), [])
+        self.assertEqual(self.request(self.served["health_port"], "/ready", "::1")[0], 200)
+        self.kill(node)
+        node = self.start_serving(config + 'metrics = "[::1]:0"')
+        self.soon(lambda: node.poll() is not None or "metrics at port" in self.said(9))
+        if port := re.search(r"metrics at port (\d+)", self.said(9)):
+            self.assertEqual(self.request(int(port[1]), "/metrics", "::1")[0], 200)
+        else:
+            self.assertEqual(node.wait(20), IO)
+            self.assertIn("cannot listen on IPv6; use an IPv4 address", self.said(9))
+
+
 class Journal(NodesTest):
     def start_in_journal(self, *words, stream=None):
         ours, theirs = socket.socketpair()

@@ -26,7 +26,7 @@ class MetricsServer {
   public:
     // `address` is HOST:PORT, and port 0 chooses a free one. `amend` may change the counters of
     // each scrape, and must not throw. Errors: io (the address is in use, or is not a HOST:PORT of
-    // this machine).
+    // this machine; or it is IPv6, and prometheus-cpp's HTTP server was built without that).
     static Result<std::unique_ptr<MetricsServer>> open(
         Node& node, const std::string& address, std::function<void(NodeCounters&)> amend = {});
     static Result<std::unique_ptr<MetricsServer>> open(const Log& log, const std::string& address);
