@@ -23,6 +23,24 @@ case "$*" in
 esac
 exit 1
 """
+# A library that pkg-config does not find is looked for by its CMake package.
+OF_SERVE = "OpenSSL", "Protobuf", "prometheus-cpp", "spdlog", "tomlplusplus"
+OPTIONAL = OF_SERVE + ("gRPC", "liburing", "PostgreSQL", "RocksDB", "SQLite3", "Python", "Python3",
+                       "GTest", "benchmark", "rapidcheck")
+SERVE_WITHOUT_GRPC = f"""
+cmake -B build -DCINNABAR_WITH_GRPC=OFF \\
+    {" ".join(f"-DCMAKE_DISABLE_FIND_PACKAGE_{name}=OFF" for name in OF_SERVE)}
+cmake --build build -j "$(nproc)" --target cinnabar_program
+PATH=$PWD/build/tools/cli/cinnabar:$PATH
+cinnabar create 9.pool --size 16M --segment-size 64K
+printf '%s\\n' 'id = 9' 'pool = "9.pool"' 'listen = "ipc://9"' 'plain_text = true' > 9.toml
+timeout 60 cinnabar serve --config 9.toml --json > served &
+until [ -s served ]; do kill -0 $!; sleep 0.1; done
+cinnabar txn list --node ipc://9 --plain-text --json
+kill $!
+wait $!
+cinnabar txn list --node unix:9 --plain-text || true
+"""
 
 
 class Page(unittest.TestCase):
@@ -51,7 +69,7 @@ class Page(unittest.TestCase):
         self.assertTrue(os.access(self.clone / "build/examples/window_server", os.X_OK))
 
     def test_minimal(self):
-        """Every optional dependency is hidden."""
+        """Every optional dependency is hidden. Then `serve` gets its own, except gRPC."""
         finder = self.home / "pkg-config"
         finder.write_text(ONLY_REQUIRED)
         finder.chmod(0o755)
@@ -59,11 +77,13 @@ class Page(unittest.TestCase):
             PLAIN + "tests/release/exchange_pools build/tools/cli/cinnabar/cinnabar pools\n"
             "build/tools/cli/cinnabar/cinnabar bench force --quick --record-bytes 256\n",
             PKG_CONFIG_EXECUTABLE=finder, CINNABAR_CHART_JS="OFF", CMAKE_BUILD_TYPE="None",
-            **{f"CMAKE_DISABLE_FIND_PACKAGE_{name}": "ON"
-               for name in ("Python", "Python3", "GTest", "benchmark", "rapidcheck")})
+            **{f"CMAKE_DISABLE_FIND_PACKAGE_{name}": "ON" for name in OPTIONAL})
         left_out = said.partition("Left out")[2].partition("\n--")[0]
         for part in "C API", "gRPC", "libpmemlog", "RocksDB", "Python", "man pages", "the tests":
             self.assertIn(part, left_out)
+        said = self.run_script(SERVE_WITHOUT_GRPC)
+        self.assertRegex(said, r'"transactions": ?\[\]')
+        self.assertIn("'unix:9' needs gRPC", said)
 
 
 if __name__ == "__main__":
