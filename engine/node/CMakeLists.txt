@@ -6,7 +6,8 @@ cinnabar_room(node
             log/node_pool.cpp log/outcome_space.cpp log/records.cpp log/recovery.cpp
             log/relocation.cpp log/space_reclaimer.cpp log/state_stream.cpp
             participants/breadcrumbs.cpp participants/participant_log.cpp
-            participants/participants.cpp participants/loop_relief.cpp participants/trail.cpp
+            participants/participants.cpp participants/loop_relief.cpp
+            participants/store_hooks.cpp participants/trail.cpp
             remote/ack_queue.cpp remote/admission.cpp remote/backlog.cpp remote/call_graph.cpp
             remote/peer_table.cpp remote/remote.cpp remote/restore_check.cpp
             operator/metric_families.cpp operator/operators.cpp operator/reporter.cpp

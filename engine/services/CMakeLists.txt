@@ -1,10 +1,15 @@
-# Ready-made participants. Of the node, they use only the public headers.
+# Ready-made participants. Of the node, they use the public headers, loop_relief.hpp and
+# store_hooks.hpp.
 cinnabar_room(services
     SOURCES retry.cpp
             locks/locks.cpp locks/lock_manager.cpp
             state/logged_state.cpp state/pending_writes.cpp state/space_queue.cpp
             state/state_format.cpp
             state/written_ranges.cpp
+            key_value/async_scan.cpp key_value/committed_rows.cpp key_value/cursors.cpp
+            key_value/early_commits.cpp key_value/generations.cpp key_value/key_value_store.cpp
+            key_value/range_scan.cpp key_value/snapshot_tree.cpp key_value/store_snapshot.cpp
+            key_value/tree_node.cpp
             files/files.cpp files/file_view.cpp files/original_files.cpp files/staging.cpp
             files/inode.cpp files/fingerprint.cpp files/unsynced_files.cpp
             memory/memory.cpp memory/memory_core.cpp memory/regions.cpp memory/store_checker.cpp

@@ -24,3 +24,4 @@ endif()
 
 cinnabar_test(services_failing_disk SOURCES failing_disk_test.cpp LIBRARIES services UNOPTIMISED)
 target_link_options(test_services_failing_disk PRIVATE LINKER:--wrap=msync)
+add_subdirectory(key_value)

@@ -52,6 +52,7 @@ struct KeyRange {
         : begin(std::string_view(key)), end(begin + '\0') {}
     // All keys that start with `prefix`.
     static KeyRange with_prefix(std::string_view prefix);
+    static KeyRange all() { return {{}, std::nullopt}; }
 
     friend bool operator==(const KeyRange&, const KeyRange&) = default;
 };

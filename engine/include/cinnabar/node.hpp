@@ -45,11 +45,14 @@
 
 namespace cinnabar {
 
+class KeyValueStore;
+
 namespace node {
 class Gate;
 class Manager;
 class OpenCheckpoint;
 class Replaying;
+class StoreHooks;
 struct Branch;
 }  // namespace node
 
@@ -313,6 +316,7 @@ class Service {
 
   private:
     friend class node::Manager;
+    friend class KeyValueStore;
     Result<void> check_node() const;
 
     const std::string name_;
@@ -320,6 +324,7 @@ class Service {
     const Keeps keeps_;
     node::Manager* manager_ = nullptr;
     ServiceId id_;
+    node::StoreHooks* store_hooks_ = nullptr;
 };
 
 // What a transaction took, at the node of its owner: engine/doc/internals/COMMIT.md says how much

@@ -84,6 +84,14 @@ struct Durations {
     std::array<uint64_t, kBounds> at_most = {};  // So many took at most bound(index).
 };
 
+// The durable rows of a KeyValueStore, and its snapshots. A checkpoint in progress counts as one.
+struct StoreCounters {
+    uint64_t rows = 0;
+    uint64_t bytes = 0;  // These are the bytes of the keys and the values.
+    uint64_t snapshots = 0;
+    std::chrono::milliseconds oldest_snapshot{0};  // The time since it was taken or renewed.
+};
+
 // Totals are of this life. Each set of keys is fixed and small, so they can be labels of metrics.
 struct NodeCounters {
     using Counts = std::map<std::string, uint64_t>;
@@ -109,6 +117,7 @@ struct NodeCounters {
     uint64_t calls_shed = 0;
     Durations lock_waits = {}, calls = {}, handlers = {}, commits = {};
     std::optional<std::chrono::sys_seconds> certificate_expiry = {};
+    std::map<std::string, StoreCounters> stores = {};  // By the name of each KeyValueStore.
 };
 
 }  // namespace cinnabar

@@ -4,6 +4,27 @@
 
 namespace cinnabar::node {
 
+namespace {
+
+void add_store_families(const NodeCounters& now, log::MetricFamilies& families) {
+    if (now.stores.empty()) return;
+    NodeCounters::Counts rows, bytes, snapshots, oldest_s;
+    for (const auto& [name, store] : now.stores) {
+        rows[name] = store.rows;
+        bytes[name] = store.bytes;
+        snapshots[name] = store.snapshots;
+        oldest_s[name] = static_cast<uint64_t>(store.oldest_snapshot / std::chrono::seconds(1));
+    }
+    using log::metric;
+    families.push_back(metric("store_rows", "Rows of a key-value store", "store", rows));
+    families.push_back(metric("store_bytes", "Bytes of a store's keys and values", "store", bytes));
+    families.push_back(metric("store_snapshots", "Open snapshots of a store", "store", snapshots));
+    families.push_back(metric("store_snapshot_oldest_seconds", "Age of a store's oldest snapshot",
+                              "store", oldest_s));
+}
+
+}  // namespace
+
 log::MetricFamilies metric_families(const NodeCounters& now, const Log* log) {
     using log::metric;
     const auto oldest_s = static_cast<uint64_t>(now.oldest_in_doubt / std::chrono::seconds(1));
@@ -38,6 +59,7 @@ log::MetricFamilies metric_families(const NodeCounters& now, const Log* log) {
         families.push_back(
             metric("certificate_expiry_timestamp_seconds", "When the certificate in use expires",
                    static_cast<uint64_t>(now.certificate_expiry->time_since_epoch().count())));
+    add_store_families(now, families);
     for (log::MetricFamily& family : log::metric_families(log))
         families.push_back(std::move(family));
     return families;

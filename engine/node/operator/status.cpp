@@ -47,6 +47,7 @@ NodeCounters Operations::counters() {
     NodeCounters counters;
     to_.participants.resources().count(counters);
     deadlocks_.report(counters);
+    counters.stores = to_.participants.store_counters();
     for (const CallStats& stats : call_stats_.all()) stats.report(counters);
     counters.certificate_expiry = to_.transport.certificate_expiry();
     for (const std::string_view state : kStateNames) counters.transactions.emplace(state, 0);

@@ -6,6 +6,7 @@
 #include "base/check.hpp"
 #include "base/memory_shortage.hpp"
 #include "node/manager.hpp"
+#include "node/participants/store_hooks.hpp"
 
 namespace cinnabar::node {
 
@@ -20,6 +21,7 @@ struct Manager::ServiceAccess {
         return service.vote(
             Question(gate, prepare.tid, prepare.service, prepare.request, prepare.is_early));
     }
+    static StoreHooks* store_hooks(const Service& service) { return service.store_hooks_; }
     static bool may_block(const Service* service) { return service->may_block_event_loop(); }
     static void end(Service& service, const Tid& tid, Ending how) { service.end(tid, how); }
     static Result<void> checkpoint_for_space(Service& service) {
@@ -202,6 +204,42 @@ void Participants::notify(const Actions::Notify& notification) const {
                         std::string(name_of(notification.how)));
     }
 }
+
+// --- Key-value stores ---------------------------------------------------------------------------
+
+bool Participants::ends_early(ServiceId id) const {
+    return Access::store_hooks(at(id)) != nullptr;
+}
+
+void Participants::notify_early(const Tid& tid, ServiceId id, Lsn commit) const {
+    try {
+        Access::store_hooks(at(id))->end_early(tid, commit);
+    } catch (...) {
+        reporter_.alarm(describe_exception(at(id)) + " when it was notified that transaction " +
+                        text_of(tid) + " is committed");
+    }
+}
+
+void Participants::attach_stores() {
+    for (Service* service : by_id_) {
+        if (service == nullptr || Access::store_hooks(*service) == nullptr) continue;
+        attached_stores_.push_back(service);
+        Access::store_hooks(*service)->attach(&log_.pool().stream());
+    }
+}
+
+void Participants::detach_stores() {
+    for (const Service* store : attached_stores_) Access::store_hooks(*store)->attach(nullptr);
+}
+
+std::map<std::string, StoreCounters> Participants::store_counters() const {
+    std::map<std::string, StoreCounters> counters;
+    for (const Service* store : attached_stores_)
+        counters[store->name()] = Access::store_hooks(*store)->counters();
+    return counters;
+}
+
+// --- Checkpoints and recovery -------------------------------------------------------------------
 
 // A full log takes only a checkpoint that frees its oldest segment. The other participants get a
 // second try when that one has made room.

@@ -8,6 +8,7 @@
 // and may call the node.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -67,6 +68,13 @@ class Participants {
                                           bool may_defer) const;
     // Delivers an outcome. An exception raises an alarm.
     void notify(const Actions::Notify& notification) const;
+    // The same before the commit record is durable, for a participant that ends early.
+    bool ends_early(ServiceId id) const;
+    void notify_early(const Tid& tid, ServiceId id, Lsn commit) const;
+    // These call the StoreHooks of every KeyValueStore. The first follows recovery.
+    void attach_stores();
+    void detach_stores();
+    std::map<std::string, StoreCounters> store_counters() const;
     // Calls Service::checkpoint_for_space of every participant, and returns the last error.
     Result<void> checkpoint_for_space() const;
     // Calls Service::recover. Errors: what it returns; failed (it threw).
@@ -82,6 +90,7 @@ class Participants {
     NodeLog& log_;
 
     std::vector<Service*> by_id_;
+    std::vector<Service*> attached_stores_;
     size_t record_keepers_ = 0;
     Trail resources_;
 };

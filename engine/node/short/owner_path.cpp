@@ -64,7 +64,31 @@ bool OwnerPath::reach_outcome(Branch& branch, bool commit, ShardLock& lock) cons
         return false;
     }
     state.move_to(commit ? Stage::committed : Stage::aborted);
-    if (state.commit_record) to_.outcomes.of(branch.tid).remember(branch.tid, Outcome::undecided);
+    if (!state.commit_record) return true;
+    to_.outcomes.of(branch.tid).remember(branch.tid, Outcome::undecided);
+    return !to_.log.is_on_disk() || branch.is_root() || notify_early(branch, lock);
+}
+
+// The exception to rule 2. Returns false if the transaction was promoted meanwhile. The store
+// counts as notified from the start. Otherwise a checkpoint would list the transaction as open, and
+// recovery would apply it again, over the later writes that the saved state has.
+bool OwnerPath::notify_early(Branch& branch, ShardLock& lock) const {
+    const Lsn record = branch.path.commit_record.value();
+    std::vector<Participation>& parts = branch.participations;
+    for (size_t i = 0; i < parts.size(); ++i) {
+        const ServiceId service = parts[i].service;
+        if (parts[i].path.vote != Vote::recoverable || !to_.participants.ends_early(service))
+            continue;
+        parts[i].is_notified = parts[i].path.is_notified = true;
+        lock.unlock();
+        to_.participants.notify_early(branch.tid, service, record);
+        lock.lock();
+        if (!branch.is_short()) {
+            stepper_.step(commit::EndDone{branch.tid, service}, *branch.resumed);
+            return false;
+        }
+        parts[i].path.has_ended = true;
+    }
     return true;
 }
 

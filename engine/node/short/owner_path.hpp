@@ -5,7 +5,8 @@
 // leaf. Those that have not voted on their last reply are then asked. The ordering rules are those
 // of the machine:
 //   1. The commit record follows the participants' records in the log.
-//   2. It is durable before a participant, a leaf or the owner learns of the commit.
+//   2. It is durable before a participant, a leaf or the owner learns of the commit. Only a
+//      KeyValueStore learns of a local commit on a disk at once (COMMIT.md, "Early release").
 //   3. It is written only after every leaf has voted on all its calls.
 //   4. It is kept until every leaf has acknowledged it.
 //
@@ -47,6 +48,7 @@ class OwnerPath {
 
   private:
     bool decide(Branch& branch, ShardLock& lock) const;
+    bool notify_early(Branch& branch, ShardLock& lock) const;
     bool log_own_vote(Branch& branch) const;
     void request_votes(Branch& branch) const;
     bool log_commit(Branch& branch) const;

@@ -27,7 +27,9 @@ std::optional<ServiceId> notify_in_turn(const Stepper::Targets& to, Branch& bran
     for (const bool delayed : {false, true})
         for (size_t i = 0; i < enlisted; ++i) {
             const ServiceClass role = parts[i].path.role;
-            if ((role == ServiceClass::delayed) != delayed || !parts[i].needs_outcome()) continue;
+            if ((role == ServiceClass::delayed) != delayed || !parts[i].needs_outcome() ||
+                parts[i].path.has_ended)
+                continue;
             const Actions::Notify notification{branch.tid, parts[i].service, how};
             parts[i].is_notified = parts[i].path.is_notified = true;
             lock.unlock();

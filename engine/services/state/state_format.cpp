@@ -90,7 +90,7 @@ std::optional<StateRecord> parse_record(std::string_view in) {
     return record;
 }
 
-Result<void> read_checkpoint(Replay& replay, const std::function<void(const Fields&)>& load,
+Result<void> read_checkpoint(Replay& replay, const std::function<bool(const Fields&)>& load,
                              const Error& malformed) {
     if (!replay.checkpoint_bytes()) return {};
     bool has_magic = false;
@@ -107,8 +107,7 @@ Result<void> read_checkpoint(Replay& replay, const std::function<void(const Fiel
                 continue;
             }
             const auto fields = parse_fields(*entry);
-            if (!fields) return fail(malformed);
-            load(*fields);
+            if (!fields || !load(*fields)) return fail(malformed);
         }
         buffer.erase(0, buffer.size() - rest.size());
     }

@@ -47,8 +47,8 @@ std::string encode_record(std::span<const Lock> locks, const Fields& fields);
 std::optional<StateRecord> parse_record(std::string_view in);
 
 // Calls `load` with each record of the participant's checkpoint, if there is one.
-// Errors: as Replay::next_checkpoint_piece; `malformed`.
-Result<void> read_checkpoint(Replay& replay, const std::function<void(const Fields&)>& load,
+// Errors: as Replay::next_checkpoint_piece; `malformed`, also if `load` returns false.
+Result<void> read_checkpoint(Replay& replay, const std::function<bool(const Fields&)>& load,
                              const Error& malformed);
 
 }  // namespace cinnabar::services

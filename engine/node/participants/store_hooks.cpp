@@ -1,0 +1,35 @@
+#include "node/participants/store_hooks.hpp"
+
+#include <memory>
+#include <utility>
+
+#include "base/memory_shortage.hpp"
+#include "node/manager.hpp"
+
+namespace cinnabar::node {
+
+Result<PendingWait> force_async(const Service& service, Lsn lsn,
+                                std::function<void(Result<void>)> done) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
+    Manager& manager = Manager::behind(service);
+    return manager.waits().enter().map([&] {
+        const auto wait = std::make_shared<detail::SteppedWait>();
+        manager.driver().forces().add(
+            lsn, Lane::completion,
+            [&log = manager.node_log(), lsn, wait] { wait->end(log.force(lsn)); });
+        return wait->subscribe(manager.waits(), std::move(done));
+    });
+}
+
+void vote_when_durable(const Service& service, const Question& question, Lsn lsn) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
+    Manager& manager = Manager::behind(service);
+    manager.driver().forces().add(lsn, Lane::resumed, [&manager, question, lsn] {
+        const Result<void> forced = manager.node_log().force(lsn);
+        if (!forced) manager.explain_abort(question.tid(), forced.error());
+        manager.answer(Manager::vote_on(question, forced ? Vote::volatile_state : Vote::abort),
+                       Services::without_waiting);
+    });
+}
+
+}  // namespace cinnabar::node

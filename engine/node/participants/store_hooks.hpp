@@ -1,0 +1,35 @@
+// What a node and a KeyValueStore need from each other beyond cinnabar/node.hpp. No other
+// participant has any of this.
+#pragma once
+
+#include <functional>
+
+#include "cinnabar/node.hpp"
+
+namespace cinnabar::node {
+
+// The node holds none of its mutexes during these calls.
+class StoreHooks {
+  public:
+    StoreHooks() = default;
+    StoreHooks(const StoreHooks&) = delete;
+    StoreHooks& operator=(const StoreHooks&) = delete;
+    virtual ~StoreHooks() = default;
+
+    // The store has recovered from this log. The call is repeated with null before the log closes.
+    virtual void attach(const Stream* log) = 0;
+    // It replaces Service::end for a commit of this node alone on a disk. The transaction can no
+    // longer abort, but a crash loses it until the record is durable.
+    virtual void end_early(const Tid& tid, Lsn commit) = 0;
+    virtual StoreCounters counters() = 0;
+};
+
+// The participant of these two is in a node of this process.
+
+// Service::force without a thread (cinnabar/wait.hpp).
+Result<PendingWait> force_async(const Service& service, Lsn lsn,
+                                std::function<void(Result<void>)> done);
+// Answers `volatile_state` when the record is durable, or `abort` if the force fails.
+void vote_when_durable(const Service& service, const Question& question, Lsn lsn);
+
+}  // namespace cinnabar::node
