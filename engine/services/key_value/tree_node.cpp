@@ -90,9 +90,12 @@ void TreeNode::compute_heads() {
 
 void TreeNode::move_entries(const TreeNode& from, uint32_t begin, uint32_t end, uint32_t to) {
     CNB_CHECK(from.is_leaf_ == is_leaf_ && begin <= end && to + (end - begin) <= kWidth);
-    const auto move = [&]<class Entry>(Entry* target, const Entry* source) {
-        // NOLINTNEXTLINE(bugprone-sizeof-expression): some entries are pointers.
-        std::memmove(target + to, source + begin, (end - begin) * sizeof(Entry));
+    // The two ranges overlap if they are in one node.
+    const auto move = [&](auto* target, const auto* source) {
+        if (to < begin)
+            std::copy(source + begin, source + end, target + to);
+        else
+            std::copy_backward(source + begin, source + end, target + to + (end - begin));
     };
     move(heads_.data(), from.heads_.data());
     move(rows_.data(), from.rows_.data());
