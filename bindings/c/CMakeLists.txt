@@ -5,8 +5,9 @@ add_library(cinnabar_handles STATIC errors.cpp handles.cpp)
 target_include_directories(cinnabar_handles PUBLIC include)
 target_link_libraries(cinnabar_handles PUBLIC cinnabar::base PRIVATE cinnabar_flags)
 
-add_library(cinnabar_c_static STATIC backup.cpp breadcrumbs.cpp crash.cpp log.cpp memory.cpp
-            node.cpp node_waits.cpp participant.cpp raft.cpp reports.cpp state.cpp stream.cpp)
+add_library(cinnabar_c_static STATIC backup.cpp breadcrumbs.cpp crash.cpp key_value.cpp log.cpp
+            memory.cpp node.cpp node_waits.cpp participant.cpp raft.cpp reports.cpp state.cpp
+            stream.cpp)
 set_target_properties(cinnabar_handles cinnabar_c_static PROPERTIES POSITION_INDEPENDENT_CODE ON)
 target_include_directories(cinnabar_c_static PRIVATE ${cinnabar_SOURCE_DIR}/engine)
 target_compile_definitions(cinnabar_c_static PRIVATE CINNABAR_VERSION="${PROJECT_VERSION}")
@@ -25,7 +26,7 @@ target_link_libraries(cinnabar_c
 cinnabar_shows(cinnabar_c cinnabar.map)
 
 if(CINNABAR_INSTALL)
-    install(FILES include/cinnabar.h include/cinnabar_raft.h
+    install(FILES include/cinnabar.h include/cinnabar_kv.h include/cinnabar_raft.h
             DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
     install(TARGETS cinnabar_c EXPORT cinnabar-c LIBRARY COMPONENT runtime NAMELINK_COMPONENT dev
             INCLUDES DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})

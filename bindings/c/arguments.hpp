@@ -30,6 +30,9 @@ std::span<T> list_of(T* first, size_t count, const char* name) {
 inline Bytes bytes_of(const void* data, size_t length) {
     return list_of(static_cast<const std::byte*>(data), length, "data");
 }
+inline std::string_view view_from(const void* data, size_t length, const char* name) {
+    return {list_of(static_cast<const char*>(data), length, name).data(), length};
+}
 
 // Where the constants of C have the numbers of the enumeration.
 template <class Enum>
@@ -108,6 +111,14 @@ inline void give_copy(char** to, std::string_view text) {
     *to = static_cast<char*>(std::calloc(text.size() + 1, 1));
     if (*to == nullptr) throw std::bad_alloc();
     text.copy(*to, text.size());
+}
+
+// One block for the caller to free: `count` elements, and then `extra_bytes`.
+template <class T>
+T* allocate_list(size_t count, size_t extra_bytes) {
+    void* const block = std::malloc(count * sizeof(T) + extra_bytes + 1);
+    if (block == nullptr) throw std::bad_alloc();
+    return static_cast<T*>(block);
 }
 
 // Where a new handle goes.

@@ -1,4 +1,4 @@
-// Where the completions of cnb_state_lock_async and cnb_state_write_async run.
+// Where the completions of a LoggedState and of a KeyValueStore run.
 #pragma once
 
 namespace cinnabar::c {

@@ -19,11 +19,6 @@ struct HeldRaft final : Object {
     RaftLog value;
 };
 
-std::string_view raft_bytes(const void* data, size_t length, const char* name) {
-    const auto bytes = list_of(static_cast<const char*>(data), length, name);
-    return {bytes.data(), bytes.size()};
-}
-
 std::vector<RaftChange> raft_changes(const cnb_raft_change* changes, size_t count) {
     const auto stated = list_of(changes, count, "changes");
     std::vector<RaftChange> batch;
@@ -32,22 +27,14 @@ std::vector<RaftChange> raft_changes(const cnb_raft_change* changes, size_t coun
         if (one.type > UINT8_MAX) refuse_argument("type", "is above 255");
         batch.push_back({choice_of(one.kind, RaftChange::Kind::put, "kind"),
                          static_cast<uint8_t>(one.type), one.group, one.index, one.term,
-                         raft_bytes(one.key.data, one.key.length, "key"),
-                         raft_bytes(one.data.data, one.data.length, "data")});
+                         view_from(one.key.data, one.key.length, "key"),
+                         view_from(one.data.data, one.data.length, "data")});
     }
     return batch;
 }
 
 cnb_raft_group raft_group(const RaftGroup& group) {
     return {group.group, group.first_index, group.last_index, group.last_term, group.live_bytes};
-}
-
-// One block for the caller to free: `count` elements, and then `extra_bytes`.
-template <class T>
-T* allocate_list(size_t count, size_t extra_bytes) {
-    void* const block = std::malloc(count * sizeof(T) + extra_bytes + 1);
-    if (block == nullptr) throw std::bad_alloc();
-    return static_cast<T*>(block);
 }
 
 }  // namespace
@@ -124,7 +111,7 @@ int32_t cnb_raft_get(cnb_raft* raft, uint64_t group, const void* key, size_t key
                      char** value, size_t* length) {
     return guarded([&] {
         const std::optional<std::string> found =
-            must(Pin<HeldRaft>(raft)->value.get(group, raft_bytes(key, key_length, "key")));
+            must(Pin<HeldRaft>(raft)->value.get(group, view_from(key, key_length, "key")));
         if (!found)
             refuse(CNB_E_NOT_FOUND, "the key has no value in Raft group " + std::to_string(group));
         give_copy(value, *found);

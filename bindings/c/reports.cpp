@@ -31,6 +31,12 @@ static void to_json(nlohmann::json& json, const StreamInfo& stream) {
             {"writers", stream.writers == Writers::many ? "many" : "one"},
             {"reserve", stream.reserve == Reserve::yes}};
 }
+static void to_json(nlohmann::json& json, const StoreCounters& store) {
+    json = {{"rows", store.rows},
+            {"bytes", store.bytes},
+            {"snapshots", store.snapshots},
+            {"oldest_snapshot_ms", store.oldest_snapshot.count()}};
+}
 
 CNB_FIELDS(ByteRange, offset_bytes, length_bytes)
 CNB_FIELDS(Damage, stream, verdict, lsn, range, in_mirror, repairable)
@@ -96,7 +102,11 @@ std::string c::json_of(const NodeCounters& counters) {
                    {"lock_requests_waiting", counters.lock_requests_waiting},
                    {"lock_waits", counters.lock_waits.count},
                    {"deadlocks", counters.deadlocks},
-                   {"calls_shed", counters.calls_shed}});
+                   {"calls_shed", counters.calls_shed},
+                   {"stores", counters.stores}});
+}
+std::string c::json_of(const StoreCounters& counters) {
+    return dumped(counters);
 }
 std::string c::json_of(const RepairReport& report) {
     return dumped({{"repaired", report.repaired}, {"rebuilt", report.rebuilt.native()}});

@@ -15,6 +15,7 @@ namespace cinnabar::c {
 std::string json_of(const Log& log);
 std::string json_of(const std::vector<Damage>& damage);
 std::string json_of(const NodeCounters& counters);
+std::string json_of(const StoreCounters& counters);
 std::string json_of(const CopyReport& report);
 std::string json_of(const RepairReport& report);
 std::string json_of(const BackupReport& report);

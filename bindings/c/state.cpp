@@ -6,10 +6,8 @@
 #include <stdexcept>
 
 #include "arguments.hpp"
-#include "base/memory_shortage.hpp"
 #include "cinnabar/logged_state.hpp"
-#include "completion_policy.hpp"
-#include "node/manager.hpp"
+#include "locking_calls.hpp"
 #include "participant.hpp"
 
 namespace cinnabar::c {
@@ -18,14 +16,6 @@ namespace {
 
 constexpr Kind kSnapshot{"snapshot", Threads::its_own};
 using HeldSnapshot = Held<const LoggedState::Emit*, kSnapshot>;
-
-static_assert(CNB_LOCK_SHARED == int(LockMode::shared) &&
-              CNB_LOCK_EXCLUSIVE == int(LockMode::exclusive));
-
-std::string string_from(const cnb_bytes& bytes) {
-    const Bytes checked = bytes_of(bytes.data, bytes.length);
-    return {reinterpret_cast<const char*>(checked.data()), checked.size()};
-}
 
 Fields fields_from(const cnb_bytes* fields, size_t count) {
     Fields record;
@@ -39,21 +29,6 @@ std::vector<cnb_bytes> fields_for_c(const Fields& record) {
     fields.reserve(record.size());
     for (const std::string& field : record) fields.push_back({field.data(), field.size()});
     return fields;
-}
-
-KeyRange keys_from(const cnb_keys* keys) {
-    std::string first = string_from(given(keys, "keys")->first);
-    switch (keys->extent) {
-        case CNB_KEYS_ONE: return first;
-        case CNB_KEYS_BETWEEN: return {std::move(first), string_from(keys->limit)};
-        case CNB_KEYS_FROM: return {std::move(first), std::nullopt};
-        case CNB_KEYS_PREFIX: return KeyRange::with_prefix(first);
-        default: refuse_argument("extent", "is not a valid constant");
-    }
-}
-
-LockMode lock_mode_from(uint32_t mode) {
-    return choice_of(mode, LockMode::exclusive, "mode");
 }
 
 using Look = void (*)(void* context, const cnb_fields* own, size_t count);
@@ -225,29 +200,6 @@ class State final : public LoggedState, public ServiceMember {
     const cnb_state_options callbacks_;
     SnapshotCallbacks snapshots_;
 };
-
-thread_local bool is_starting_wait = false;
-
-// What the blocking call would have returned goes to `done`, also if it needs no wait.
-template <class Begin>
-void start_wait(const InNode<State>& held, cnb_completion done, void* context, const Begin& begin) {
-    detail::Waits& waits = node::Manager::behind(held.node()).waits();
-    struct Starting {
-        const bool outer = std::exchange(is_starting_wait, !completes_within_call);
-        ~Starting() { is_starting_wait = outer; }
-    } const starting;
-    must(held.waits().start(given(done, "done"), context, [&](const auto& report) {
-        const auto report_outside = [&waits, report](Result<void> result) {
-            if (!is_starting_wait) return report(std::move(result));
-            const OnMemoryShortage awaits_memory(OnMemoryShortage::wait);
-            waits.complete_later(report, std::move(result));
-        };
-        Result<PendingWait> wait = begin(report_outside);
-        if (wait || wait.error().code == Errc::over_limit) return wait;
-        report_outside(fail(std::move(wait.error())));
-        return Result<PendingWait>();
-    }));
-}
 
 }  // namespace
 

@@ -24,7 +24,7 @@ function(add_bindings_test NAME)
                          SKIP_RETURN_CODE 77)
 endfunction()
 
-set(names backup crash log memory misuse node raft state waits)
+set(names backup crash key_value log memory misuse node raft state waits)
 if(TARGET cinnabar_c_rpc)
     set(of_rpc early_vote$<SEMICOLON>event_loop$<SEMICOLON>rpc)
     list(APPEND names early_vote event_loop rpc)
@@ -48,14 +48,15 @@ if(NOT TARGET cinnabar_python)
     return()
 endif()
 
-set(files c/symbols python/backup python/crash python/log python/memory python/mirror python/node)
+set(files c/symbols python/backup python/crash python/log python/memory
+          python/mirror python/node)
 if(CINNABAR_BUILD_EXAMPLES)
     list(APPEND files python/await python/callbacks python/retry python/signals python/state)
 endif()
 if(TARGET cinnabar_python_plugin AND CINNABAR_BUILD_EXAMPLES)
     list(APPEND files python/contention python/early_vote python/event_loop python/hardened
-                      python/hidden_deadlock python/leading python/overload python/rpc
-                      python/slow_caller python/worker)
+                      python/hidden_deadlock python/leading python/overload
+                      python/rpc python/slow_caller python/worker)
     if(TARGET cinnabar_postgres AND CINNABAR_INITDB)
         list(APPEND files python/postgres)
     endif()

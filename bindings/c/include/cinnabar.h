@@ -1,7 +1,8 @@
 // cinnabar for C, and for languages that call C: the log, transactions, and the crash kit. Link
 // -lcinnabar (CMake: cinnabar::c; pkg-config: cinnabar-c). Each call is the one of the C++ headers
 // that its comment names: what that promises, and each error that it has, holds here.
-// cinnabar_raft.h adds the Raft log store, and cinnabar_rpc.h calls between nodes.
+// cinnabar_kv.h adds the key-value store, cinnabar_raft.h the Raft log store, and cinnabar_rpc.h
+// calls between nodes.
 //
 //  1. Results. A call returns CNB_OK, CNB_END where it says so, or an error, which is negative.
 //     cnb_error_message() then has a sentence. Nothing throws. Any call may give CNB_E_CLOSED,
@@ -39,7 +40,7 @@ extern "C" {
 
 // --- versions, errors, handles ------------------------------------------------------------------
 
-#define CNB_ABI_VERSION 16
+#define CNB_ABI_VERSION 17
 // Of the library that runs: it has all that a header of this version or an earlier one names.
 uint32_t cnb_abi_version(void);
 const char* cnb_version(void);  // such as "0.3.0"
@@ -646,7 +647,8 @@ int32_t cnb_node_drain_async(cnb_node* node, uint32_t timeout_ms, cnb_completion
 // get CNB_E_CANCELLED unless they have their result. CNB_END: there is none. A commit is no wait.
 int32_t cnb_node_cancel(cnb_node* node, const void* context);
 // Node::counters. `oldest_in_doubt` becomes the key "oldest_in_doubt_ms", and "lock_waits" is a
-// count. The histograms and the expiry of the certificate are only in the metrics.
+// count. The histograms and the expiry of the certificate are only in the metrics. Since ABI
+// version 17, "stores" has the report of cnb_kv_counters under the name of each store.
 int32_t cnb_node_counters(cnb_node* node, char** json);
 // The same in Prometheus's text format, for the program's own HTTP server. Free it like the JSON.
 int32_t cnb_node_metrics(cnb_node* node, char** text);

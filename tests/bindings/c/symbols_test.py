@@ -29,6 +29,9 @@ ADDED_IN_9 = "reader_wait_async state_lock_async state_write_async".split()
 ADDED_IN_10 = "backup_node backup_pool backup_prune backup_restore backup_verify".split()
 ADDED_IN_12 = "node_cancel node_counters node_drain_async node_metrics reader_cancel_wait".split()
 ADDED_IN_13 = "entries get get_group groups info open term write write_async".split()
+ADDED_IN_17 = """
+    checkpoint counters cursor_next cursor_open erase erase_async get get_async open put put_async
+    scan scan_async snapshot_get snapshot_open snapshot_renew snapshot_visit visit""".split()
 ADDED_IN_RPC_3 = """
     responder_client responder_get_caller responder_get_state responder_respond responder_within
     rpc_add_peer rpc_call_async rpc_handle_async rpc_remove_peer rpc_wait_for_async""".split()
@@ -37,7 +40,7 @@ ADDED_IN_RPC_3 = """
 @pytest.fixture
 def header(source):
     text = "".join((source / "bindings/c/include" / name).read_text()
-                   for name in ("cinnabar.h", "cinnabar_raft.h"))
+                   for name in ("cinnabar.h", "cinnabar_kv.h", "cinnabar_raft.h"))
     return re.sub("//.*", "", text)
 
 
@@ -60,6 +63,7 @@ def test_the_library_shows_what_the_header_names_and_no_more(header, source, lib
     added |= {f"cnb_{name}": 12 for name in ADDED_IN_12}
     added |= {f"cnb_raft_{name}": 13 for name in ADDED_IN_13}
     added |= {"cnb_question_is_early": 15, "cnb_log_metrics": 16, "cnb_raft_metrics": 16}
+    added |= {f"cnb_kv_{name}": 17 for name in ADDED_IN_17}
     assert set(shown.split()) == {*(f"CINNABAR_{version}" for version in (1, *added.values())),
                                   *(f"{name}@@CINNABAR_{added.get(name, 1)}" for name in named)}
 
@@ -83,7 +87,7 @@ def test_each_function_refuses_what_is_no_handle(header, library, handle, said):
         others = [ctypes.create_string_buffer(8) if re.search(r"\*\*|char\*", one) else None
                   for one in parameters.split(",")[1:] if "cnb_tid tid" not in one]
         assert library[name](ctypes.c_void_p(handle), *others, *[None] * 9) < 0, name
-        noun = kind.replace("_", " ").encode()
+        noun = kind.removeprefix("kv_").replace("_", " ").encode()
         assert library.cnb_error_message() == b"the %s %s" % (noun, said), name
 
 
