@@ -7,8 +7,8 @@ set(CINNABAR_PYTHON_DIR ${usual_folder} CACHE STRING
     "The Python package's folder in the prefix; the default gets a link to where Python looks")
 
 Python_add_library(cinnabar_python MODULE WITH_SOABI
-    native/border.cpp native/completions.cpp native/crash.cpp native/log.cpp
-    native/memory.cpp native/node.cpp native/notices.cpp
+    native/border.cpp native/completions.cpp native/crash.cpp native/key_value.cpp
+    native/log.cpp native/memory.cpp native/node.cpp native/notices.cpp
     native/reentry.cpp native/rpc.cpp native/signals.cpp native/state.cpp)
 set_target_properties(cinnabar_python PROPERTIES OUTPUT_NAME _native
     CXX_VISIBILITY_PRESET hidden LIBRARY_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/cinnabar_log)

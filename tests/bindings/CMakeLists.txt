@@ -48,14 +48,14 @@ if(NOT TARGET cinnabar_python)
     return()
 endif()
 
-set(files c/symbols python/backup python/crash python/log python/memory
+set(files c/symbols python/backup python/crash python/key_value python/log python/memory
           python/mirror python/node)
 if(CINNABAR_BUILD_EXAMPLES)
     list(APPEND files python/await python/callbacks python/retry python/signals python/state)
 endif()
 if(TARGET cinnabar_python_plugin AND CINNABAR_BUILD_EXAMPLES)
     list(APPEND files python/contention python/early_vote python/event_loop python/hardened
-                      python/hidden_deadlock python/leading python/overload
+                      python/hidden_deadlock python/key_value_rpc python/leading python/overload
                       python/rpc python/slow_caller python/worker)
     if(TARGET cinnabar_postgres AND CINNABAR_INITDB)
         list(APPEND files python/postgres)

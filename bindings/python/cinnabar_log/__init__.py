@@ -1,9 +1,9 @@
 """A transactional log on storage-class memory, or on an ordinary file.
 
 Log, Stream and Reader are the log; Node, Transaction and Participant the transactions on it;
-RpcNode carries them to other processes; cinnabar_log.crash tests recoveries, and cinnabar_log.bench
-measures. What each promises stands in the C++ header of its name. Times are seconds, sizes are
-bytes, and an LSN is an int.
+KeyValueStore is a participant that is ready to use; RpcNode carries transactions to other
+processes; cinnabar_log.crash tests recoveries, and cinnabar_log.bench measures. What each promises
+stands in the C++ header of its name. Times are seconds, sizes are bytes, and an LSN is an int.
 """
 from . import _native
 from .backups import backup, prune_backup, restore_point, verify_backup
@@ -12,6 +12,7 @@ from .errors import (Aborted, AlreadyExists, BelowLowWater, Closed, Corrupt, Dis
                      Gap, InvalidArgument, Locked, MirrorLost, MirrorMismatch, NotFound,
                      ProgramError, TimedOut, Unavailable, Undecided)
 from .handlers import AsyncRequest
+from .key_value import KeyValueSnapshot, KeyValueStore
 from .log import Log, Options, copy, create, repair, restore, salvage, set_mirror
 from .memory import Edit, RecoverableMemory
 from .node import Node, Transaction
@@ -27,10 +28,11 @@ __all__ = [
     "Aborted", "AlreadyExists", "AsyncRequest", "BelowLowWater", "Breadcrumb", "Breadcrumbs",
     "Call", "Certificates", "CheckpointReader", "CheckpointWriter", "Closed", "Corrupt",
     "Discarded", "Edit", "Error", "Etcd", "Fields", "Full", "Gap", "InvalidArgument", "KeyPrefix",
-    "KeyRange", "Locked", "Log", "LoggedState", "MirrorLost", "MirrorMismatch", "Node", "NotFound",
-    "Options", "Outcome", "Participant", "Pieces", "Postgres", "ProgramError", "Question", "Reader",
-    "Record", "RecordWriter", "RecoverableMemory", "Request", "Reservation", "Rows", "RpcNode",
-    "State", "Stream", "Tid", "TimedOut", "Transaction", "Unavailable", "Undecided", "Vote", "Work",
-    "Written", "backup", "copy", "create", "prune_backup", "repair", "restore", "restore_point",
-    "salvage", "set_mirror", "sqlstate_of", "verify_backup",
+    "KeyRange", "KeyValueSnapshot", "KeyValueStore", "Locked", "Log", "LoggedState", "MirrorLost",
+    "MirrorMismatch", "Node", "NotFound", "Options", "Outcome", "Participant", "Pieces", "Postgres",
+    "ProgramError", "Question", "Reader", "Record", "RecordWriter", "RecoverableMemory", "Request",
+    "Reservation", "Rows", "RpcNode", "State", "Stream", "Tid", "TimedOut", "Transaction",
+    "Unavailable", "Undecided", "Vote", "Work", "Written", "backup", "copy", "create",
+    "prune_backup", "repair", "restore", "restore_point", "salvage", "set_mirror", "sqlstate_of",
+    "verify_backup",
 ]

@@ -97,13 +97,15 @@ def completion(start: _Start, node: _native.Handle | None = None) -> asyncio.Fut
     return future
 
 
-async def wait(node: _native.Handle, start: Callable[..., bool | None], *arguments: object) -> Any:
+async def wait(node: _native.Handle, start: Callable[..., bool | tuple[object] | None],
+               *arguments: object) -> Any:
     """Returns the result of start(completions, token, *arguments), which is a wait of the node. It
-    is cancelled with its task."""
+    is cancelled with its task. If it succeeds at once, `start` returns True or a tuple of the
+    result."""
     loop, in_flight = _loop_that_uses(node)
     completions, token = in_flight.completions, next(in_flight.tokens)
-    if start(completions, token, *arguments):
-        return None
+    if at_once := start(completions, token, *arguments):
+        return None if at_once is True else at_once[0]
     future = in_flight.futures[token] = loop.create_future()
     del in_flight  # A suspended task must not keep it from ending with the loop.
     try:

@@ -142,9 +142,10 @@ PYBIND11_MODULE(_native, module) {
     py::class_<Handle>(module, "Handle").def("close", &Handle::close);
     module.def("version", cnb_version);
     for (const auto add :
-         {add_signals, add_reentry, add_notices, add_log, add_storage, add_backup, add_stream,
-          add_record_writer, add_reader, add_participant, add_checkpoint, add_state, add_memory,
-          add_node, add_breadcrumbs, add_rpc, add_postgres, add_completions, add_crash})
+         {add_signals,     add_reentry, add_notices,       add_log,         add_storage,
+          add_backup,      add_stream,  add_record_writer, add_reader,      add_participant,
+          add_checkpoint,  add_state,   add_key_value,     add_memory,      add_node,
+          add_breadcrumbs, add_rpc,     add_postgres,      add_completions, add_crash})
         add(module);
 #ifdef CINNABAR_WITH_CRASH_DIRECTORY
     add_crash_directory(module);

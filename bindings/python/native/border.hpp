@@ -34,6 +34,7 @@ void add_reader(py::module_& module);
 void add_participant(py::module_& module);
 void add_checkpoint(py::module_& module);
 void add_state(py::module_& module);
+void add_key_value(py::module_& module);
 void add_memory(py::module_& module);
 void add_node(py::module_& module);
 void add_breadcrumbs(py::module_& module);

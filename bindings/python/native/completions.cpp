@@ -14,12 +14,9 @@ namespace {
 
 constexpr size_t kUntakenCallsMax = 65536;
 
-// The operation that this thread is starting, if it may end at once.
-struct Starting {
-    const void* operation = nullptr;
-    std::optional<int32_t> result;
-};
-thread_local Starting* starting = nullptr;
+std::string string_of(cnb_bytes bytes) {
+    return {static_cast<const char*>(bytes.data), bytes.length};
+}
 
 }  // namespace
 
@@ -36,6 +33,18 @@ Completions::~Completions() {
 
 bool Completions::start(uint64_t token, bool may_end_at_once,
                         const std::function<int32_t(void* context)>& begin) {
+    return begin_operation(token, may_end_at_once, begin).has_value();
+}
+
+py::object Completions::start_read(uint64_t token,
+                                   const std::function<int32_t(void* context)>& begin) {
+    const std::optional<Done> done = begin_operation(token, true, begin);
+    if (!done) return py::none();
+    return py::make_tuple(value_of(*done));
+}
+
+std::optional<Completions::Done> Completions::begin_operation(
+    uint64_t token, bool may_end_at_once, const std::function<int32_t(void* context)>& begin) {
     std::unique_ptr<Operation> operation(new Operation{shared_from_this(), token});
     const auto forget = [&] {
         const std::lock_guard lock(mutex_);
@@ -56,32 +65,57 @@ bool Completions::start(uint64_t token, bool may_end_at_once,
         throw;
     }
     starting = outer;
-    if (result >= 0 && !own.result)
+    if (result >= 0 && !own.done)
         std::ignore = operation.release();  // finish() owns it.
     else
         forget();
-    check(own.result.value_or(result));
-    return own.result.has_value();
+    if (own.done && own.done->result == CNB_E_NO_MEMORY) throw std::bad_alloc();
+    check(own.done ? own.done->result : result);
+    return std::move(own.done);
 }
 
 void Completions::report(void* context, int32_t result) {
-    if (starting != nullptr && starting->operation == context)
-        starting->result = result;
-    else
-        finish(context, {.result = result});
+    finish(context, {.result = result});
 }
 
 void Completions::report_reply(void* context, int32_t result, cnb_bytes reply) {
     Done done{.result = result};
     try {
-        if (result >= 0) done.text.emplace(static_cast<const char*>(reply.data), reply.length);
+        if (result == CNB_OK) done.text = string_of(reply);
     } catch (const std::bad_alloc&) {
         done = {.result = CNB_E_NO_MEMORY, .text = "out of memory"};
     }
     finish(context, std::move(done));
 }
 
+void Completions::report_rows(void* context, int32_t result, const cnb_kv_row* rows, size_t count) {
+    Done done{.result = result};
+    try {
+        if (result == CNB_OK) {
+            done.rows.emplace().reserve(count);
+            for (const cnb_kv_row& row : std::span(rows, count))
+                done.rows->emplace_back(string_of(row.key), string_of(row.value));
+        }
+    } catch (const std::bad_alloc&) {
+        done = {.result = CNB_E_NO_MEMORY, .text = "out of memory"};
+    }
+    finish(context, std::move(done));
+}
+
+py::object Completions::value_of(const Done& done) {
+    if (done.text) return py::bytes(*done.text);
+    if (!done.rows) return py::none();
+    py::list rows;
+    for (const auto& [key, value] : *done.rows)
+        rows.append(py::make_tuple(py::bytes(key), py::bytes(value)));
+    return rows;
+}
+
 void Completions::finish(void* context, Done done) {
+    if (starting != nullptr && starting->operation == context) {
+        starting->done = std::move(done);
+        return;
+    }
     const OnMemoryShortage waits(OnMemoryShortage::wait);
     const std::unique_ptr<Operation> operation(static_cast<Operation*>(context));
     Completions& self = *operation->owner;
@@ -140,8 +174,8 @@ void Completions::take(const py::object& queue) {
             } else if (one.result < 0) {
                 error = py::str(name_of_error(one.result));
                 value = str_of(one.text.value_or("").c_str());
-            } else if (one.text) {
-                value = py::bytes(*one.text);
+            } else {
+                value = value_of(one);
             }
         } catch (const std::exception&) {  // There is no memory for a payload.
             PyErr_Clear();
