@@ -10,7 +10,8 @@ import unittest
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PAGE = (ROOT / "engine/doc/REFERENCE.md").read_text("utf-8")
 HEADERS = ("result.hpp", "log.hpp", "bulk.hpp", "copy.hpp", "mirror.hpp", "node.hpp",
-           "log_metrics.hpp", "logged_state.hpp", "../../ipc/include/cinnabar/rpc.hpp")
+           "log_metrics.hpp", "logged_state.hpp", "key_value_store.hpp",
+           "../../ipc/include/cinnabar/rpc.hpp")
 
 
 def code_of(header: str) -> str:
@@ -82,6 +83,16 @@ class Reference(unittest.TestCase):
                   for call in re.findall(r"`([\w:]+)`", names)}
         self.assertFalse(declared - listed, "REFERENCE.md lacks these calls")
         self.assertFalse(listed - declared, "no header declares these calls")
+
+    def test_every_call_of_the_store_in_c_and_python_is_named(self) -> None:
+        header = code_of("../../../bindings/c/include/cinnabar_kv.h")
+        module = (ROOT / "bindings/python/cinnabar_log/key_value.py").read_text("utf-8")
+        classes = module.split("class StoreOpener")[0]
+        _, in_c, in_python = map(" ".join, zip(*rows_under("to")))
+        self.assertEqual(set(re.findall(r"cnb_kv_\w+", in_c)),
+                         set(re.findall(r"(cnb_kv_\w+)\(", header)))
+        self.assertLessEqual(set(re.findall(r" def ([a-z]\w+)", classes)),
+                             set(re.findall(r"(\w+)`", in_python)))
 
     def test_every_error_code_has_its_number_and_a_remedy(self) -> None:
         body = code_of("result.hpp").split("enum class Errc")[1].split("{")[1].split("}")[0]
