@@ -1,6 +1,7 @@
 #include "node/log/recovery.hpp"
 
 #include <algorithm>
+#include <deque>
 #include <functional>
 #include <utility>
 #include <vector>
@@ -19,13 +20,14 @@ class Replaying {
     using Note = std::function<void(const Written&)>;
 
     // Nothing below `mark` is the service's; but copies stand for what was below. `note` is called
-    // with each record of a transaction that is still undecided.
-    Replaying(const Stream& stream, ServiceId service, Lsn mark, LastCheckpoint last,
+    // with each record of a transaction that is still undecided. The replay stops at `end`.
+    Replaying(const Stream& stream, ServiceId service, Lsn mark, Lsn end, LastCheckpoint last,
               OutcomeOf outcome_of, Note note)
         : checkpoint(std::move(last)),
           needed_from(mark),
           stream_(stream),
           service_(service),
+          end_(end),
           rest_from_(mark),
           outcome_of_(std::move(outcome_of)),
           note_(std::move(note)) {}
@@ -56,7 +58,7 @@ class Replaying {
                 phase_ = Phase::named;
                 continue;
             }
-            if (!*record) {
+            if (!*record || (*record)->lsn >= end_) {
                 is_through = true;
                 return std::optional<Written>{};
             }
@@ -111,6 +113,7 @@ class Replaying {
     const Stream& stream_;
     std::optional<Reader> reader_;
     const ServiceId service_;
+    const Lsn end_;
     std::vector<Checkpoint::Open> named_;
     std::vector<std::pair<Lsn, Lsn>> standing_;  // their records: origin, and where; the last first
     Lsn rest_from_;
@@ -202,17 +205,21 @@ Outcome outcome_for_replay(const Tid& tid, ServiceId service, const History& his
     return transaction->outcome();
 }
 
+Result<LastCheckpoint> find_checkpoint(NodePool& pool, ServiceId service, const History& history) {
+    const auto records = history.checkpoints.find(service.value);
+    return LastCheckpoint::find(
+        pool, service,
+        records == history.checkpoints.end() ? std::span<const Lsn>() : records->second);
+}
+
 Result<void> replay_participant(ServiceId service, const History& history,
                                 const Participants& participants, TransactionTable& table,
                                 NodeLog& log) {
     const Lsn low_water = log.pool().low_water_of(service);
-    const auto records = history.checkpoints.find(service.value);
-    auto last = LastCheckpoint::find(
-        log.pool(), service,
-        records == history.checkpoints.end() ? std::span<const Lsn>() : records->second);
+    auto last = find_checkpoint(log.pool(), service, history);
     if (!last) return fail(std::move(last.error()));
     Replaying replaying(
-        log.pool().stream(), service, low_water, std::move(*last),
+        log.pool().stream(), service, low_water, history.end, std::move(*last),
         [&](const Tid& tid) { return outcome_for_replay(tid, service, history, table); },
         [&](const Written& undecided) {
             Participation& part = table.branch(undecided.tid).participation_of(service);
@@ -252,6 +259,8 @@ Result<RecoveredState> recover(const NodePool& pool, const commit::Options& opti
     const Lsn low_water = pool.stream().low_water();
     auto reader = pool.stream().read();
     if (!reader) return fail(std::move(reader.error()));
+    // The end is read after the start, so it includes the copies of all released records.
+    if (pool.is_read_only()) state.history.end = pool.stream().durable();
     for (;;) {
         auto next = reader->next_in_pieces();
         // Of a participant's record the Tid is enough.
@@ -266,7 +275,7 @@ Result<RecoveredState> recover(const NodePool& pool, const commit::Options& opti
             next.error().message += "; open the pool as restored (NodeOptions)";
         }
         if (!next) return fail(std::move(next.error()));
-        if (!*next) {
+        if (!*next || (*next)->lsn >= state.history.end) {
             std::erase_if(state.live_records, [&](const auto& live) {
                 const bool is_write_off = live.first.sequence >= commit::kOfNoTransaction &&
                                           state.machine.find(live.first) == nullptr;
@@ -298,6 +307,42 @@ Result<void> replay(const History& history, const Participants& participants,
         if (participants.keeps_records(service))
             if (auto done = replay_participant(service, history, participants, table, log); !done)
                 return done;
+    return {};
+}
+
+Result<void> replay_read_only(NodePool& pool, std::span<const ServiceInfo> participants,
+                              const std::function<Result<void>(ReadOnlyReplay&)>& read) {
+    // A gap that concerns a participant fails its replay, so the alarm about it is not needed.
+    const NodeOptions options{.on_alarm = [](const std::string&) {}};
+    Reporter reporter(options);
+    TransactionTable table({.self = pool.life()});
+    auto state = recover(pool, table.options(), reporter);
+    if (!state) return fail(std::move(state.error()));
+    table.restore(std::move(state->machine));
+    const History& history = state->history;
+
+    std::deque<Replaying> replays;
+    for (const ServiceInfo& row : participants) {
+        auto last = find_checkpoint(pool, row.service, history);
+        if (!last) return fail(std::move(last.error()));
+        const auto outcome_of = [&, service = row.service](const Tid& tid) {
+            return outcome_for_replay(tid, service, history, table);
+        };
+        replays.emplace_back(pool.stream(), row.service, row.low_water, history.end,
+                             std::move(*last), outcome_of, [](const Written&) {});
+        if (auto done = replays.back().begin(); !done) return done;
+        // Up to here, a release hides checkpoints and records without an error. From here on, each
+        // reader starts at a stated LSN.
+        if (pool.low_water_of(row.service) != row.low_water ||
+            pool.stream().low_water() > row.low_water)
+            return fail(Errc::below_low_water, "the writer has released records meanwhile");
+    }
+    for (const ServiceInfo& row : participants) {
+        Replaying& replaying = replays.front();
+        ReadOnlyReplay replay{row, replaying.checkpoint, [&] { return replaying.next(); }};
+        if (auto done = read(replay); !done) return done;
+        replays.pop_front();
+    }
     return {};
 }
 

@@ -3,11 +3,14 @@
 // each with the outcome of its transaction. Both run before the node is in use, without its mutex.
 #pragma once
 
+#include <functional>
 #include <map>
+#include <span>
 #include <string>
 #include <unordered_map>
 #include <vector>
 
+#include "node/log/last_checkpoint.hpp"
 #include "node/log/node_log.hpp"
 #include "node/log/node_pool.hpp"
 #include "node/operator/reporter.hpp"
@@ -22,6 +25,8 @@ struct History {
     std::unordered_map<Tid, Outcome> outcomes;  // Every outcome that is in the log.
     // The checkpoint records of each service id, from the last one that holds its state on.
     std::map<uint16_t, std::vector<Lsn>> checkpoints;
+    // Both passes stop here, because another process may append to a pool that is only read.
+    Lsn end = kNoLsn;
 };
 
 struct RecoveredState {
@@ -44,6 +49,20 @@ Result<RecoveredState> recover(const NodePool& pool, const commit::Options& opti
 // Errors: corrupt; as Participants::recover and Log::release.
 Result<void> replay(const History& history, const Participants& participants,
                     TransactionTable& table, NodeLog& log);
+
+// What Replay gives to a participant, for a reader that is not the participant.
+struct ReadOnlyReplay {
+    const ServiceInfo& participant;
+    LastCheckpoint& checkpoint;
+    std::function<Result<std::optional<Written>>()> next;
+};
+
+// Both passes, for a pool from NodePool::inspect. It writes and releases nothing. `read` is called
+// for each of the rows, which the caller has taken from the pool, and all end at the same LSN.
+// Errors: as recover() and `read`; below_low_water (a writer has released records meanwhile, which
+// may also cause any other error).
+Result<void> replay_read_only(NodePool& pool, std::span<const ServiceInfo> participants,
+                              const std::function<Result<void>(ReadOnlyReplay&)>& read);
 
 // Loads the resources that earlier incarnations left behind, and reclaims those whose transactions
 // have ended. Call it after replay(): a participant may still need a temporary file to finish a
