@@ -17,3 +17,9 @@ cinnabar_room(services
     USES node LIBRARIES Threads::Threads PkgConfig::PMEM)
 
 cinnabar_tune_for_commits(cinnabar_services)
+
+# The work of `cinnabar kv`. Programs that embed the engine neither build nor link it.
+add_library(cinnabar_stored_rows STATIC EXCLUDE_FROM_ALL
+    key_value/stored/store_import.cpp key_value/stored/stored_rows.cpp)
+target_include_directories(cinnabar_stored_rows PUBLIC ${cinnabar_SOURCE_DIR}/engine)
+target_link_libraries(cinnabar_stored_rows PUBLIC cinnabar::services PRIVATE cinnabar_flags)
