@@ -43,6 +43,9 @@ if(TARGET cinnabar_node_program)
     add_executable(coordinated_commit coordinated_commit.cpp)
     target_link_libraries(coordinated_commit PRIVATE cinnabar::rpc cinnabar::services cinnabar_flags
                                                      cinnabar_unoptimised)
+    add_executable(kv_writer kv_writer.cpp)
+    target_link_libraries(kv_writer PRIVATE cinnabar::rpc cinnabar::services cinnabar_flags
+                                            cinnabar_unoptimised)
     set(without_grpc cinnabar_node_program)
     if(TARGET cinnabar_node_without_grpc)
         set(without_grpc cinnabar_node_without_grpc)
@@ -52,8 +55,8 @@ if(TARGET cinnabar_node_program)
                  "NODE_WITHOUT_GRPC=$<TARGET_FILE:${without_grpc}>"
                  "TROUBLED_DISK=$<TARGET_FILE:troubled_disk>"
                  "COORDINATED_COMMIT=$<TARGET_FILE:coordinated_commit>"
-                 "FILLED_LOG=$<TARGET_FILE:filled_log>")
-    foreach(name alerts service without_grpc)
+                 "FILLED_LOG=$<TARGET_FILE:filled_log>" "KV_WRITER=$<TARGET_FILE:kv_writer>")
+    foreach(name alerts kv kv_live service without_grpc)
         add_test(NAME integration.${name}
                  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py)
         set_tests_properties(integration.${name} PROPERTIES

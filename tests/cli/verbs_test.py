@@ -323,7 +323,7 @@ class Help(ProgramTest):
         verb = self.ok_json("help", *words)
         yield words, verb
         for below in verb["verbs"]:
-            if below not in ("serve", "txn") or os.path.exists(PROGRAM + "-node"):
+            if below not in ("serve", "txn", "kv") or os.path.exists(PROGRAM + "-node"):
                 yield from self.verbs(*words, below)
 
     def test_every_help_fits_eighty_columns_and_loses_no_word(self):

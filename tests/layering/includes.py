@@ -44,6 +44,7 @@ EXCEPTIONS = (
     ("tools/cli/node/config.cpp", "ipc/session/address.hpp", "it tells which addresses need gRPC"),
     ("tools/cli/node/health_server.cpp", "ipc/session/address.hpp", "it parses HOST:PORT"),
     ("tools/cli/node/without_grpc.cpp", "ipc/grpc/operator.hpp", "it refuses that call"),
+    ("tools/cli/node/verb_kv.cpp", "services/key_value/stored/", "it reads a store's log"),
     ("tools/cli/node/verb_txn.cpp", "ipc/", "operators' calls have no public client"),
     ("tools/cli/node/verb_txn.cpp", "node/opening.hpp", "it opens a node without its services"),
     ("tools/cli/node/verb_txn.cpp", "pool/file/pool_lock.hpp", "it reports a held pool"),

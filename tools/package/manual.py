@@ -12,7 +12,7 @@ from typing import Any
 
 PROGRAMS, PAGES = map(pathlib.Path, sys.argv[1:])
 # A build may lack the program that has these verbs.
-NODE_PROGRAM, NODE_VERBS = "cinnabar-node", ("serve", "txn")
+NODE_PROGRAM, NODE_VERBS = "cinnabar-node", ("serve", "txn", "kv")
 HAS_NODE_PROGRAM = (PROGRAMS / NODE_PROGRAM).exists()
 
 

@@ -20,7 +20,7 @@ namespace {
 
 bool is_node_verb(int argc, char** argv) {
     const std::vector<std::string_view> words(argv + 1, argv + argc);
-    return words[0] == "serve" || words[0] == "txn" ||
+    return words[0] == "serve" || words[0] == "txn" || words[0] == "kv" ||
            (argc > 3 && words[0] == "bench" && words[1] == "commit" &&
             std::ranges::find(words, "--processes") != words.end());
 }
@@ -33,6 +33,7 @@ void add_programs(CLI::App& program) {
                            "Test two-phase commit in a deterministic simulation of many nodes");
     program.add_subcommand("serve", "Run a node that coordinates transactions for other processes");
     program.add_subcommand("txn", "Inspect a node's transactions and resolve those in doubt");
+    program.add_subcommand("kv", "Read, export and import the key-value stores of a pool");
 }
 
 bool is_program(int argc, char** argv) {

@@ -30,7 +30,7 @@ void group_by_job(CLI::App& program) {
         {"Back up, move and repair",
          {"copy", "backup", "restore", "salvage", "import-pmemlog", "export-rocksdb",
           "accept-shutdown"}},
-        {"Run transactions", {"atomic", "serve", "txn"}},
+        {"Run transactions", {"atomic", "serve", "txn", "kv"}},
         {"Measure and test", {"bench", "crash", "simulate"}},
         {"Look up a verb", {"help"}}};
     for (CLI::App* verb : program.get_subcommands({}))

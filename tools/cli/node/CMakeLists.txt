@@ -1,10 +1,13 @@
 # The program behind the verbs that run or reach a node. `cinnabar` hands over to it.
+add_library(cinnabar_kv_verb STATIC kv_text.cpp verb_kv.cpp)
+target_link_libraries(cinnabar_kv_verb PRIVATE cinnabar_stored_rows cinnabar_tool cinnabar_flags)
+
 add_library(cinnabar_node_verbs OBJECT
     config.cpp health_server.cpp journal.cpp main.cpp node_health.cpp service_manager.cpp
     txn_text.cpp verb_bench.cpp verb_serve.cpp verb_txn.cpp)
 target_link_libraries(cinnabar_node_verbs
     PUBLIC cinnabar::metrics cinnabar_tool cinnabar_bench_harness PkgConfig::SERVE
-           PkgConfig::CINNABAR_RPC cinnabar_flags)
+           PkgConfig::CINNABAR_RPC cinnabar_kv_verb cinnabar_flags)
 target_include_directories(cinnabar_node_verbs
     PUBLIC ${cinnabar_SOURCE_DIR}/engine ${cinnabar_SOURCE_DIR}/engine/ipc/include)
 target_include_directories(cinnabar_node_verbs SYSTEM PRIVATE ${CINNABAR_ASIO_DIR})

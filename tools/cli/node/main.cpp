@@ -1,4 +1,4 @@
-// cinnabar serve, txn, and bench commit --processes. Started by `cinnabar`, with all its words.
+// cinnabar serve, txn, kv and bench commit --processes. Started by `cinnabar`, with all its words.
 #include <csignal>
 
 #include "cinnabar/bus_error.hpp"
@@ -18,7 +18,7 @@ int main(int argc, char** argv) {
     program.footer("Exit codes: see cinnabar --help.\n");
     program.require_subcommand(1);
     tool::Chosen chosen;
-    for (const auto add : {tool::add_serve, tool::add_txn, tool::add_bench_processes})
+    for (const auto add : {tool::add_serve, tool::add_txn, tool::add_kv, tool::add_bench_processes})
         add(program, chosen);
     return tool::run_verb(program, chosen, argc, argv);
 }
