@@ -1,4 +1,4 @@
-"""cinnabar kv beside a writer that commits and checkpoints as fast as it can, and after its kill."""
+"""cinnabar kv beside a writer that commits and checkpoints at full speed, and after its kill."""
 import json
 import os
 import pathlib

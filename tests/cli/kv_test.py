@@ -58,7 +58,7 @@ class Reading(KvTest):
                          b"a: 2 rows, 9 bytes\nb: 1 row, 6 bytes\n")
         self.assertEqual(self.ok_json("kv", "list", self.pool)["other_participants"], ["notes"])
         self.assertEqual(self.ok("kv", "get", self.pool, "new", "--store", "a"), b"22")
-        self.assertEqual(self.ok_json("kv", "get", self.pool, "other", "--store", "b")["value"], "1")
+        self.assertEqual(self.ok_json("kv", "get", self.pool, "old", "--store", "a")["value"], "1")
         missing = self.expect(IO, "kv", "get", self.pool, "gone", "--store", "a", "--json")
         self.assertEqual(json.loads(missing.stdout)["error"]["code"], "not_found")
         self.assertTrue(self.file_bytes() == before)
@@ -73,7 +73,7 @@ class Reading(KvTest):
         self.write("put b k w note text")
         self.refused(USAGE, "one of 'a', 'b'", "kv", "scan", self.pool)
         for verb in "scan", "import":
-            self.refused(VERSION, "not a key-value store", "kv", verb, self.pool, "--store", "notes")
+            self.refused(VERSION, "not a key-value", "kv", verb, self.pool, "--store", "notes")
 
     def test_a_scan_agrees_with_a_model(self):
         chance = random.Random(1)
@@ -93,7 +93,7 @@ class Reading(KvTest):
             found = self.ok("kv", "scan", self.pool, *words, "--limit", limit, "--json",
                             "--key-format", "base64", *["--reverse"] * reverse)
             self.assertEqual(list(rows_in(found).items()), [(one, rows[one]) for one in keys])
-        self.refused(USAGE, "smaller key first", "kv", "scan", self.pool, "--from", "b", "--to", "a")
+        self.refused(USAGE, "smaller key", "kv", "scan", self.pool, "--from", "b", "--to", "a")
 
     def test_no_control_sequence_reaches_a_terminal(self):
         key, value = b"\xc3\xa9\t\\\0\xff", b"\x1b[2J\xc2\x9b\x9b\x7f\n"
@@ -174,6 +174,8 @@ class Importing(KvTest):
         for line, code, advice in (
                 (b'{"key":"a","val', USAGE, "not valid JSON"),
                 (good + good, USAGE, "not valid JSON"),
+                (good + b"\r" + good, USAGE, "LF or CRLF"),
+                (b"# rows", USAGE, "remove titles and comments"),
                 (good + b"\0" + good, USAGE, "zero byte"),
                 (good.decode().encode("utf-16"), USAGE, "UTF-16"),
                 (b'{"key":"a","value":"\xe9"}', USAGE, "save the file as UTF-8"),

@@ -9,6 +9,7 @@
 //     churn ROWS BYTES       see churn()
 //     emulate                as the first word: treats the pool as persistent memory
 #include <cstdio>
+#include <cstdlib>
 #include <string>
 #include <vector>
 
@@ -44,7 +45,7 @@ struct Notes final : LoggedState {
                                  text + std::string(bytes - text.size(), '.'));
                 });
         }));
-        std::rewind(stdout);
+        if (std::fseek(stdout, 0, SEEK_SET) != 0) std::abort();
         std::printf("%llu\n", static_cast<unsigned long long>(number));
         std::fflush(stdout);
     }

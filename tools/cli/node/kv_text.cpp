@@ -174,7 +174,7 @@ class RowParser final : public nlohmann::json_sax<Json> {
                           ": save the file as UTF-8, and put binary data into \"key_base64\" or "
                           "\"value_base64\"");
         return refuse("it is not valid JSON" + place + ": " + kRowExample +
-                      "; jq -c converts JSON that spans several lines");
+                      ", without a trailing comma; jq -c joins a row of several lines");
     }
 
   private:
@@ -239,13 +239,23 @@ Result<std::optional<ParsedRow>> parse_json_row(std::string_view line) {
     // Files that were joined have a byte order mark on later lines too.
     constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
     if (line.starts_with(kByteOrderMark)) line.remove_prefix(kByteOrderMark.size());
-    if (line.find_first_not_of(" \t\r\n") == std::string_view::npos) return std::nullopt;
+    constexpr std::string_view kSpace = " \t\r\n";
+    const size_t first = line.find_first_not_of(kSpace);
+    if (first == std::string_view::npos) return std::nullopt;
     // The parser would take a zero byte for the end of the line.
     if (line.find('\0') != std::string_view::npos)
         return fail(Errc::invalid_argument,
                     "it has a zero byte, so the file may be UTF-16 or compressed: save it as "
                     "UTF-8, for example with iconv -f UTF-16 -t UTF-8");
-    return RowParser().parse(line);
+    if (line[first] != '{' && line[first] != '[')
+        return fail(
+            Errc::invalid_argument,
+            std::string("it is not a JSON object: remove titles and comments, and ") + kRowExample);
+    auto row = RowParser().parse(line);
+    if (!row && line.find('\r', first) < line.find_last_not_of(kSpace))
+        return fail(Errc::invalid_argument,
+                    "it has a carriage return without a line feed: end the lines with LF or CRLF");
+    return row;
 }
 
 }  // namespace cinnabar::tool

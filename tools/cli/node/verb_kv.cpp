@@ -243,7 +243,7 @@ constexpr const char* kRowsFooter =
 }  // namespace
 
 void add_kv(CLI::App& program, Chosen& chosen) {
-    static const std::map<std::string, KeyFormat> kFormats = {
+    const std::map<std::string, KeyFormat> formats = {
         {"text", KeyFormat::text}, {"escaped", KeyFormat::escaped}, {"base64", KeyFormat::base64}};
     auto* group =
         program.add_subcommand("kv", "Read, export and import the key-value stores of a pool");
@@ -289,7 +289,7 @@ void add_kv(CLI::App& program, Chosen& chosen) {
     for (auto* app : {get, scan})
         app->add_option("--key-format", kv->key_format,
                         "How each KEY is given; 'escaped' is the form that scan writes [text]")
-            ->transform(one_of(kFormats))
+            ->transform(one_of(formats))
             ->type_name("text|escaped|base64");
     importing->add_option("file", kv->file, "The rows [standard input]")->type_name("FILE");
     importing

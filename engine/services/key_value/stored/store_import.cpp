@@ -24,6 +24,7 @@ class CheckpointAuthor final : public Service {
     Result<CheckpointWriter> write_rows() {
         constexpr size_t kPieceBytes = 128 << 10;
         std::vector<Tid> open;
+        open.reserve(store_.in_doubt.size());
         for (const auto& [tid, locks] : store_.in_doubt) open.push_back(tid);
         auto writer = begin_checkpoint(open);
         if (!writer) return writer;
@@ -173,8 +174,8 @@ Error StoreImport::too_small(uint64_t pool_bytes, uint64_t segment_bytes, uint64
     const uint64_t mib =
         ((pool_bytes + 3 * largest + 2 * kSpareSegments * segment_bytes) >> 20) + 1;
     return fail(Errc::full, "a pool of " + size_text(pool_bytes) + " has too little room for " +
-                                size_text(store_.tree->bytes()) +
-                                " of rows, which must fit twice: run cinnabar grow " +
+                                std::to_string(store_.tree->bytes()) +
+                                " bytes of rows, which must fit twice: run cinnabar grow " +
                                 options_.path + " --size " + std::to_string(mib) +
                                 "M and import again" + kNothingImported)
         .value();

@@ -1,8 +1,8 @@
 #include "services/key_value/stored/stored_rows.hpp"
 
+#include <sys/statvfs.h>
+
 #include <algorithm>
-#include <cerrno>
-#include <cstring>
 #include <utility>
 
 #include "node/log/recovery.hpp"
@@ -108,10 +108,13 @@ std::vector<Lsn> low_water_marks(const Log& log) {
 Result<void> make_durable(const std::filesystem::path& path) {
     const auto file = os::File::open(path);
     if (!file) return fail(file.error());
-    // A file system that cannot sync is read-only, and has nothing to write.
-    if (::fdatasync(file->descriptor()) == 0 || errno == EINVAL || errno == EROFS) return {};
-    return fail(Errc::io, "cannot make the last commits in '" + path.native() +
-                              "' durable: " + std::strerror(errno));
+    Result<void> synced = file->sync();
+    // A read-only file system may have no way to sync.
+    struct statvfs mount = {};
+    if (synced || (::fstatvfs(file->descriptor(), &mount) == 0 && (mount.f_flag & ST_RDONLY) != 0))
+        return {};
+    synced.error().message += ", so the pool's last commits may not be durable";
+    return synced;
 }
 
 Result<std::vector<StoredRows>> read_beside_writer(Log log, const std::filesystem::path& path,
