@@ -101,8 +101,8 @@ int main(int argc, char** argv) {  // NOLINT(bugprone-exception-escape)
             const std::string& address = next();
             value_or_exit(rpc->wait_for(address, kPatience));
             Transaction change = value_or_exit(rpc->begin_at(address, kPatience));
-            value_or_exit(a.scan(change.tid(), KeyRange::with_prefix("read/")));
             value_or_exit(a.get(change.tid(), "read/one"));
+            value_or_exit(a.scan(change.tid(), KeyRange::with_prefix("read/")));
             value_or_exit(a.put(change.tid(), "doubt", "decided"));
             value_or_exit(change.commit());
         } else if (Transaction change = node.begin(); verb == "note") {
