@@ -13,6 +13,8 @@ def tables_in(page: str) -> dict[str, Table]:
 
 def rewritten(page: str, tables: dict[str, Table]) -> str:
     def markdown(match: re.Match[str]) -> str:
+        if match[2] not in tables:
+            return match[0]
         table = tables[match[2]]
         headings, *rows = ("| " + " | ".join(row) + " |\n" for row in table)
         return match[1] + headings + "|---" * len(table[0]) + "|\n" + "".join(rows)

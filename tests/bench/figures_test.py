@@ -25,6 +25,10 @@ class Figures(unittest.TestCase):
         self.assertEqual(figure_page.tables_in(page), new)
         self.assertTrue(page.startswith(table) and page.endswith("|\n\nText.\n"), page)
 
+    def test_a_table_that_was_not_measured_stays(self):
+        page = "<!-- figures: one -->\n| case |\n|---|\n| a |\n"
+        self.assertEqual(figure_page.rewritten(page, {"other": [["case"], ["b"]]}), page)
+
     def test_rows_of_one_name_are_compared_in_order(self):
         table = [["case", "ratio"], ["a", "1"], ["a", "2"]]
         self.assertNotIn("(", figure_page.beside(table, table))
