@@ -18,9 +18,15 @@ DISK_ENGINES = "cinnabar_disk,fdatasync_frames,o_direct_frames,o_direct"
 FORCE_RUNS = 7
 FIO = ("fio --name=etcd --rw=write --ioengine=sync --fdatasync=1 --bs=2300 --size=64m --runtime=1 "
        "--output-format=json")
-STORE_CASES = ("puts/tmpfs/uniform/threads:1/", "puts/tmpfs/skewed/threads:8/",
-               "puts/disk/uniform/threads:1/", "puts/disk/uniform/threads:32/",
-               "different_keys/tmpfs/", "transfers/tmpfs/", "checkpoint/tmpfs/")
+STORE_CASES = {"tmpfs, four puts, 1 thread": "puts/tmpfs/uniform/threads:1/",
+               "tmpfs, YCSB B, 2 threads": "ycsb_b/tmpfs/threads:2/",
+               "tmpfs, YCSB C, 2 threads": "ycsb_c/tmpfs/threads:2/",
+               "tmpfs, four puts beside scans": "beside_scans/tmpfs/",
+               "disk, four puts, 1 thread": "puts/disk/uniform/threads:1/",
+               "disk, four puts, 32 threads": "puts/disk/uniform/threads:32/",
+               "disk, four skewed puts, 32 threads": "puts/disk/skewed/threads:32/",
+               "disk, one hot key, 32 threads": "hot_key/disk/threads:32/",
+               "tmpfs, 200 MB: time of the longest commit": "longest_commit/tmpfs/"}
 PROGRAM = "tools/cli/cinnabar/cinnabar"
 
 
@@ -207,4 +213,4 @@ class Runs:
     def store(self) -> Json:
         return json.loads(self._run("cinnabar_store_bench",
                                     "bench/store/cinnabar_store_bench --benchmark_format=json "
-                                    "--rounds=5 --benchmark_filter=" + "|".join(STORE_CASES)))
+                                    "--benchmark_filter=" + "|".join(STORE_CASES.values())))

@@ -3,7 +3,8 @@ import statistics
 from typing import Callable
 
 from figure_page import Table
-from figure_runs import DISK_RECORD_BYTES, RECORD_BYTES, Json, NotMeasured, Runs, row_in
+from figure_runs import (DISK_RECORD_BYTES, RECORD_BYTES, STORE_CASES, Json, NotMeasured, Runs,
+                         row_in)
 
 
 def number(value: float) -> str:
@@ -260,44 +261,25 @@ def memory(runs: Runs) -> Table:
 
 def store_result(runs: Runs, case: str, counter: str) -> float:
     for row in runs.store["benchmarks"]:
-        if row["name"].startswith(case + "/") and counter in row and "NOT " not in row["label"]:
+        if row["name"].startswith(case) and counter in row and "NOT " not in row["label"]:
             return float(row[counter])
     raise NotMeasured(f"{case} has no {counter}; is a baseline, a tmpfs or a disk missing?")
 
 
 def store(runs: Runs) -> Table:
-    def rate(case: str, name: str) -> str:
-        return number(store_result(runs, case, name + "_per_s"))
+    baselines = {"`std::map`": "map", "LMDB": "lmdb", "`TransactionDB`": "rocksdb",
+                 "`OptimisticTransactionDB`": "rocksdb_optimistic", "SQLite": "sqlite"}
 
-    def ratio(case: str, baseline: str) -> str:
-        return times(store_result(runs, case, "ratio_to_" + baseline))
+    def cells(case: str) -> list[str]:
+        own, unit, ratio = (("cinnabar_median_longest_wait_ms", " ms", "wait_ratio_to_")
+                            if case.startswith("longest_commit") else
+                            ("cinnabar_per_s", "/s", "ratio_to_"))
+        return [number(store_result(runs, case, own)) + unit,
+                *(number(store_result(runs, case, ratio + name)) + " ×"
+                  for name in baselines.values())]
 
-    def wait(case: str, prefix: str = "") -> str:
-        return number(store_result(runs, case, prefix + "longest_wait_ms")) + " ms"
-
-    def puts(medium: str, keys: str, count: int) -> list[str]:
-        case = f"puts/{medium}/{keys}/threads:{count}"
-        return [f"{medium}, {keys}, {count} thread{'s' * (count > 1)}", rate(case, "cinnabar"),
-                ratio(case, "rocksdb"), ratio(case, "lmdb"), "", "", ""]
-
-    def transfers(reads: str) -> list[str]:
-        case = "transfers/tmpfs"
-        aborted = store_result(runs, case, reads + "_aborted_percent")
-        return [f"transfers, {reads} reads", rate(case, reads), "", "", "", f"{aborted:.1f} %",
-                wait(case, reads + "_")]
-
-    def checkpoint(method: str) -> list[str]:
-        case = "checkpoint/tmpfs/" + method
-        return [f"checkpoints by `{method}`", rate(case, "commits"), "", "", "", "", wait(case)]
-
-    return [["case", "commits/s", "against `TransactionDB`", "against LMDB", "against one thread",
-             "attempts aborted", "longest wait"],
-            puts("tmpfs", "uniform", 1), puts("tmpfs", "skewed", 8),
-            puts("disk", "uniform", 1), puts("disk", "uniform", 32),
-            ["different keys, 2 threads", rate("different_keys/tmpfs", "two_threads"), "", "",
-             ratio("different_keys/tmpfs", "one_thread"), "", ""],
-            transfers("plain"), transfers("exclusive"), checkpoint("save"),
-            checkpoint("snapshot")]
+    return [["case", "`KeyValueStore`", *("against " + name for name in baselines)]] + [
+        [name, *cells(case)] for name, case in STORE_CASES.items()]
 
 
 def load(runs: Runs) -> Table:

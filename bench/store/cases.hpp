@@ -5,12 +5,10 @@
 #include <benchmark/benchmark.h>
 
 #include <cstdint>
-#include <memory>
 #include <string>
 #include <vector>
 
 #include "harness/counters.hpp"
-#include "store/states.hpp"
 #include "store/store.hpp"
 #include "store/workload.hpp"
 
@@ -29,15 +27,20 @@ struct Setup {
 };
 
 // Compares the first store's rate of transactions with that of the others.
-void compare_puts(benchmark::State& state, const Setup& setup, const std::vector<StoreKind>& kinds,
-                  Distribution distribution, unsigned threads);
+void compare_rates(benchmark::State& state, const Setup& setup, const std::vector<StoreKind>& kinds,
+                   Distribution distribution, Mix mix, unsigned threads);
+// The same for one writer, while another thread scans all rows without a pause.
+void compare_beside_scans(benchmark::State& state, const Setup& setup,
+                          const std::vector<StoreKind>& kinds);
 // Compares two threads that use different keys with one thread.
 void compare_threads(benchmark::State& state, const Setup& setup);
 // Eight threads transfer between four accounts, with exclusive reads and with plain ones.
 void compare_transfers(benchmark::State& state, const Setup& setup);
 // One thread commits without a pause. An iteration lasts until the node, short of space, has saved
 // the state once more.
-void time_checkpoints(benchmark::State& state, const Setup& setup,
-                      std::unique_ptr<KeyValueState> participant);
+void time_checkpoints(benchmark::State& state, const Setup& setup, const StoreKind& kind);
+// The same for several stores, of which it compares the longest commits.
+void compare_longest_commits(benchmark::State& state, const Setup& setup,
+                             const std::vector<StoreKind>& kinds);
 
 }  // namespace cinnabar::store_bench

@@ -1,6 +1,8 @@
 // LMDB with synced commits. It runs one writing transaction at a time, so none aborts.
 #include <lmdb.h>
 
+#include <array>
+
 #include "store/store.hpp"
 
 namespace cinnabar::store_bench {
@@ -23,23 +25,29 @@ class LmdbStore final : public Store {
   public:
     LmdbStore() = default;
     LmdbStore(const LmdbStore&) = delete;
-    ~LmdbStore() override { mdb_env_close(environment_); }
+    ~LmdbStore() override {
+        for (MDB_txn* const reader : readers_)
+            if (reader != nullptr) mdb_txn_abort(reader);
+        mdb_env_close(environment_);
+    }
 
     Result<void> open(const Site& site) {
         // A writable mapping is faster on tmpfs, where it saves a system call for each page, and
         // no faster on a disk.
-        const unsigned flags = MDB_NOSUBDIR | (site.is_tmpfs ? MDB_WRITEMAP : 0);
+        const unsigned flags = MDB_NOSUBDIR | MDB_NOTLS | (site.is_tmpfs ? MDB_WRITEMAP : 0);
         const std::string path = site.directory + "/lmdb";
+        // The file is sparse. It grows while a scan keeps LMDB from reusing pages.
+        const uint64_t map_bytes = site.pool_bytes + (uint64_t{4} << 30);
         int code = mdb_env_create(&environment_);
-        if (code == MDB_SUCCESS) code = mdb_env_set_mapsize(environment_, site.pool_bytes);
+        if (code == MDB_SUCCESS) code = mdb_env_set_mapsize(environment_, map_bytes);
         if (code == MDB_SUCCESS) code = mdb_env_open(environment_, path.c_str(), flags, 0600);
         if (code != MDB_SUCCESS) return lmdb_result(code);
-        return transact(0, [&](MDB_txn* txn) { return mdb_dbi_open(txn, nullptr, 0, &table_); });
+        return transact([&](MDB_txn* txn) { return mdb_dbi_open(txn, nullptr, 0, &table_); });
     }
 
     Result<void> put(unsigned /*thread*/, std::span<const std::string> keys,
                      const std::string& value) override {
-        return transact(0, [&](MDB_txn* txn) {
+        return transact([&](MDB_txn* txn) {
             for (const std::string& key : keys) {
                 MDB_val name = lmdb_value(key), data = lmdb_value(value);
                 if (const int code = mdb_put(txn, table_, &name, &data, 0)) return code;
@@ -48,8 +56,23 @@ class LmdbStore final : public Store {
         });
     }
 
-    Result<void> scan(const Visit& visit) override {
-        return transact(MDB_RDONLY, [&](MDB_txn* txn) {
+    Result<void> update(unsigned /*thread*/, const std::string& key,
+                        const Change& change) override {
+        return transact([&](MDB_txn* txn) {
+            std::string value;
+            if (const int code = copy_value(txn, key, value)) return code;
+            change(value);
+            MDB_val name = lmdb_value(key), data = lmdb_value(value);
+            return mdb_put(txn, table_, &name, &data, 0);
+        });
+    }
+
+    Result<void> get(unsigned thread, const std::string& key, std::string& value) override {
+        return read(thread, [&](MDB_txn* txn) { return copy_value(txn, key, value); });
+    }
+
+    Result<void> scan(unsigned thread, const Visit& visit) override {
+        return read(thread, [&](MDB_txn* txn) {
             MDB_cursor* cursor = nullptr;
             int code = mdb_cursor_open(txn, table_, &cursor);
             if (code != MDB_SUCCESS) return code;
@@ -62,10 +85,29 @@ class LmdbStore final : public Store {
     }
 
   private:
+    int copy_value(MDB_txn* txn, const std::string& key, std::string& value) const {
+        MDB_val name = lmdb_value(key), data;
+        const int code = mdb_get(txn, table_, &name, &data);
+        if (code == MDB_SUCCESS) value = lmdb_text(data);
+        return code;
+    }
+
+    // Each thread resets and renews one transaction, which keeps its slot in the table of readers.
     template <class Body>
-    Result<void> transact(unsigned flags, const Body& body) {
+    Result<void> read(unsigned thread, const Body& body) {
+        MDB_txn*& txn = readers_.at(thread);
+        int code = txn != nullptr ? mdb_txn_renew(txn)
+                                  : mdb_txn_begin(environment_, nullptr, MDB_RDONLY, &txn);
+        if (code != MDB_SUCCESS) return lmdb_result(code);
+        code = body(txn);
+        mdb_txn_reset(txn);
+        return lmdb_result(code);
+    }
+
+    template <class Body>
+    Result<void> transact(const Body& body) {
         MDB_txn* txn = nullptr;
-        if (const int code = mdb_txn_begin(environment_, nullptr, flags, &txn))
+        if (const int code = mdb_txn_begin(environment_, nullptr, 0, &txn))
             return lmdb_result(code);
         if (const int code = body(txn)) {
             mdb_txn_abort(txn);
@@ -76,6 +118,7 @@ class LmdbStore final : public Store {
 
     MDB_env* environment_ = nullptr;
     MDB_dbi table_ = 0;
+    std::array<MDB_txn*, kThreadsMax> readers_ = {};
 };
 
 }  // namespace

@@ -1,4 +1,4 @@
-// Measures a key-value store on LoggedState beside RocksDB's TransactionDB and LMDB.
+// Measures KeyValueStore beside a hand-written LoggedState, RocksDB, LMDB and SQLite.
 // engine/doc/BENCHMARKS.md describes the method, and --help the options.
 #include <benchmark/benchmark.h>
 
@@ -18,9 +18,9 @@ void print_help() {
     std::puts(
         "usage: cinnabar_store_bench [OPTION...]\n"
         "  --tmpfs=FOLDER, --disk=FOLDER  where the stores keep their files\n"
-        "  --keys=N        keys of the cases `puts` and `different_keys` (default: 100000)\n"
-        "  --rounds=N      rounds of each case but `checkpoint` (default: 9)\n"
-        "  --no_baselines  run only cinnabar, for example under a profiler\n"
+        "  --keys=N        keys of the cases that have no large state (default: 100000)\n"
+        "  --rounds=N      rounds of those cases (default: 9)\n"
+        "  --no_baselines  run only KeyValueStore, for example under a profiler\n"
         "  --quick         small states and short rounds, whose figures mean nothing\n"
         "and the options of Google Benchmark:");
     benchmark::PrintDefaultHelp();
@@ -37,7 +37,7 @@ struct Options {
     uint64_t tmpfs_slice_ns = 200'000'000;
     uint64_t disk_slice_ns = 100'000'000;
     uint32_t checkpoint_keys = 200'000'000 / kSavedEntryBytes;
-    uint32_t checkpoints = 2;
+    uint32_t checkpoints = 3;
     uint64_t pool_bytes_min = CreateOptions{}.pool_bytes;
 };
 
@@ -84,14 +84,18 @@ Result<Options> parse_options(const std::vector<std::string>& words) {
 
 // Returns the stores to compare, and describes them in the output.
 std::vector<StoreKind> choose_stores(const Options& options) {
-    std::vector<StoreKind> kinds = {{"cinnabar", open_cinnabar}};
+    std::vector<StoreKind> kinds = {{"cinnabar", open_key_value_store}};
     benchmark::AddCustomContext("cinnabar",
-                                "a LoggedState over std::unordered_map. It keeps all its data in "
-                                "memory, while RocksDB and LMDB can hold more than fits there.");
+                                "KeyValueStore. It keeps all its data in memory, while RocksDB, "
+                                "LMDB and SQLite can hold more than fits there.");
     if (!options.has_baselines) return kinds;
+    kinds.push_back({"map", open_map_store});
+    benchmark::AddCustomContext("map", "a LoggedState over std::map, as in the manual");
 #if CINNABAR_BENCH_ROCKSDB
     kinds.push_back({"rocksdb", open_rocksdb});
     benchmark::AddCustomContext("rocksdb", rocksdb_version() + ", TransactionDB with sync");
+    kinds.push_back({"rocksdb_optimistic", open_optimistic_rocksdb});
+    benchmark::AddCustomContext("rocksdb_optimistic", "OptimisticTransactionDB with sync");
 #else
     benchmark::AddCustomContext("rocksdb", "not measured: the build lacked librocksdb-dev");
 #endif
@@ -100,6 +104,12 @@ std::vector<StoreKind> choose_stores(const Options& options) {
     benchmark::AddCustomContext("lmdb", lmdb_version() + ", with sync; MDB_WRITEMAP on tmpfs");
 #else
     benchmark::AddCustomContext("lmdb", "not measured: the build lacked liblmdb-dev");
+#endif
+#if CINNABAR_BENCH_SQLITE
+    kinds.push_back({"sqlite", open_sqlite});
+    benchmark::AddCustomContext("sqlite", sqlite_version() + ", WAL with synchronous=FULL");
+#else
+    benchmark::AddCustomContext("sqlite", "not measured: the build lacked libsqlite3-dev");
 #endif
     return kinds;
 }
@@ -112,29 +122,40 @@ class Suite {
 
     void add_cases(bool is_tmpfs) {
         const std::string medium = is_tmpfs ? "/tmpfs" : "/disk";
-        const Shape usual = {is_tmpfs, options_.keys, options_.rounds};
-        for (const Distribution distribution : {Distribution::uniform, Distribution::skewed}) {
-            const std::string name =
-                "puts" + medium + (distribution == Distribution::uniform ? "/uniform" : "/skewed");
+        const Shape usual = {is_tmpfs, options_.keys, options_.rounds, kinds_.size()};
+        const auto add_rates = [&](const std::string& name, Distribution distribution, Mix mix) {
             for (const unsigned threads : {1U, 2U, 8U, kThreadsMax}) {
                 add(name + "/threads:" + std::to_string(threads), usual,
                     [=, this](benchmark::State& state, const Setup& setup) {
-                        return compare_puts(state, setup, kinds_, distribution, threads);
+                        compare_rates(state, setup, kinds_, distribution, mix, threads);
                     });
             }
-        }
-        add("different_keys" + medium, usual, compare_threads);
-        add("transfers" + medium, usual, compare_transfers);
+        };
+        add_rates("puts" + medium + "/uniform", Distribution::uniform, Mix::four_puts);
+        add_rates("puts" + medium + "/skewed", Distribution::skewed, Mix::four_puts);
+        add_rates("ycsb_b" + medium, Distribution::skewed, Mix::ycsb_b);
+        add_rates("ycsb_c" + medium, Distribution::skewed, Mix::ycsb_c);
+        add_rates("hot_key" + medium, Distribution::uniform, Mix::hot_key);
+        add("beside_scans" + medium, usual, [this](benchmark::State& state, const Setup& setup) {
+            compare_beside_scans(state, setup, kinds_);
+        });
+        const Shape alone = {is_tmpfs, options_.keys, options_.rounds};
+        add("different_keys" + medium, alone, compare_threads);
+        add("transfers" + medium, alone, compare_transfers);
     }
 
     // These run only on tmpfs. On a disk, one thread takes minutes to fill the log often enough.
     void add_checkpoint_cases() {
-        const Shape large = {true, options_.checkpoint_keys, options_.checkpoints};
+        Shape large = {true, options_.checkpoint_keys, options_.checkpoints};
         add("checkpoint/tmpfs/save", large, [](benchmark::State& state, const Setup& setup) {
-            return time_checkpoints(state, setup, std::make_unique<MapState>());
+            time_checkpoints(state, setup, {"map", open_map_store});
         });
         add("checkpoint/tmpfs/snapshot", large, [](benchmark::State& state, const Setup& setup) {
-            return time_checkpoints(state, setup, std::make_unique<SnapshotState>());
+            time_checkpoints(state, setup, {"cinnabar", open_key_value_store});
+        });
+        large.stores = kinds_.size();
+        add("longest_commit/tmpfs", large, [this](benchmark::State& state, const Setup& setup) {
+            compare_longest_commits(state, setup, kinds_);
         });
     }
 
@@ -146,6 +167,7 @@ class Suite {
         bool is_tmpfs;
         uint32_t keys;
         uint32_t iterations;
+        size_t stores = 1;
     };
 
     void add([[maybe_unused]] const std::string& name, const Shape& shape, const Case& body) {
@@ -168,7 +190,7 @@ class Suite {
             std::max(options_.pool_bytes_min, advised_pool_bytes(keys * kSavedEntryBytes));
         constexpr uint64_t kBaselineBytes = uint64_t{256} << 20;
         const bench::Scratch scratch(shape.is_tmpfs ? options_.tmpfs : options_.disk, 1,
-                                     pool_bytes + kBaselineBytes);
+                                     shape.stores * pool_bytes + kBaselineBytes);
         std::string label = shape.is_tmpfs ? "pool emulated on " : "on ";
         label += scratch.place().file_system;
         if (bench::is_memory(scratch.place().file_system) != shape.is_tmpfs)

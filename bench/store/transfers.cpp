@@ -3,6 +3,7 @@
 #include <array>
 #include <random>
 
+#include "cinnabar/key_value_store.hpp"
 #include "cinnabar/retry.hpp"
 #include "harness/throughput.hpp"
 #include "store/cases.hpp"
@@ -17,8 +18,8 @@ constexpr unsigned kTellers = 8;
 // The threads that transfer with one kind of read, and what they have done in all their slices.
 class Tellers {
   public:
-    Tellers(std::string name, CinnabarStore& store, LockMode read_mode)
-        : name_(std::move(name)), store_(store), read_mode_(read_mode) {
+    Tellers(std::string name, Node& node, KeyValueStore& accounts, LockMode read_mode)
+        : name_(std::move(name)), node_(node), accounts_(accounts), read_mode_(read_mode) {
         for (unsigned thread = 0; thread < kTellers; ++thread)
             tellers_[thread].random.seed(thread + 1);
     }
@@ -60,14 +61,14 @@ class Tellers {
 
     // The accounts are locked in the order of the transfer, so exclusive reads can deadlock too.
     Result<void> move_one(const Tid& tid, const std::string& from, const std::string& to) {
-        KeyValueState& accounts = store_.state();
-        const auto payer = accounts.get(tid, from, read_mode_);
+        const auto payer = accounts_.get(tid, from, read_mode_);
         if (!payer) return fail(payer.error());
-        const auto payee = accounts.get(tid, to, read_mode_);
+        const auto payee = accounts_.get(tid, to, read_mode_);
         if (!payee) return fail(payee.error());
-        return accounts.put(tid, from, std::to_string(std::stoll(*payer) - 1)).and_then([&] {
-            return accounts.put(tid, to, std::to_string(std::stoll(*payee) + 1));
-        });
+        return accounts_.put(tid, from, std::to_string(std::stoll(payer->value_or("")) - 1))
+            .and_then([&] {
+                return accounts_.put(tid, to, std::to_string(std::stoll(payee->value_or("")) + 1));
+            });
     }
 
     void transfer(Teller& teller) {
@@ -75,7 +76,7 @@ class Tellers {
         const auto to =
             static_cast<uint32_t>((from + 1 + teller.random() % (kAccounts - 1)) % kAccounts);
         const uint64_t start_ns = bench::Clock::monotonic_ns();
-        value_of(run_transaction(store_.node(), [&](const Tid& tid) {
+        value_of(run_transaction(node_, [&](const Tid& tid) {
             ++teller.attempts;
             return move_one(tid, key_of(from), key_of(to));
         }));
@@ -86,7 +87,8 @@ class Tellers {
     }
 
     const std::string name_;
-    CinnabarStore& store_;
+    Node& node_;
+    KeyValueStore& accounts_;
     const LockMode read_mode_;
     std::array<Teller, kTellers> tellers_;
 };
@@ -94,20 +96,22 @@ class Tellers {
 }  // namespace
 
 void compare_transfers(benchmark::State& state, const Setup& setup) {
-    const auto store = value_of(CinnabarStore::open(setup.site, std::make_unique<MapState>()));
+    KeyValueStore accounts("accounts");
+    const auto node = value_of(open_node(setup.site, accounts));
     for (uint32_t account = 0; account < kAccounts; ++account)
-        value_of(store->put(0, std::array{key_of(account)}, "0"));
+        value_of(run_transaction(
+            *node, [&](const Tid& tid) { return accounts.put(tid, key_of(account), "0"); }));
 
-    Tellers exclusive("exclusive", *store, LockMode::exclusive);
-    Tellers plain("plain", *store, LockMode::shared);
+    Tellers exclusive("exclusive", *node, accounts, LockMode::exclusive);
+    Tellers plain("plain", *node, accounts, LockMode::shared);
     bench::run_rounds(state, setup.run,
                       {exclusive.as_case(setup.slice_ns), plain.as_case(setup.slice_ns)});
     exclusive.report(state);
     plain.report(state);
 
-    const Transaction audit = store->node().begin();
+    const KeyValueStore::Snapshot audit = value_of(accounts.snapshot());
     for (uint32_t account = 0; account < kAccounts; ++account)
-        if (value_of(store->state().get(audit.tid(), key_of(account), LockMode::shared)) !=
+        if (audit.get(key_of(account)) !=
             std::to_string(exclusive.paid_to(account) + plain.paid_to(account)))
             throw_error(Errc::corrupt, "the balance of account " + std::to_string(account) +
                                            " is not the sum of its committed transfers");

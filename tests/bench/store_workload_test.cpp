@@ -19,7 +19,16 @@ struct FakeStore : Store {
         }
         return {};
     }
-    Result<void> scan(const Visit& visit) override {
+    Result<void> update(unsigned /*thread*/, const std::string& key,
+                        const Change& change) override {
+        if (!loses_puts) change(data.at(key));
+        return {};
+    }
+    Result<void> get(unsigned /*thread*/, const std::string& key, std::string& value) override {
+        value = data.at(key);
+        return {};
+    }
+    Result<void> scan(unsigned /*thread*/, const Visit& visit) override {
         for (const auto& [key, value] : data) visit(key, value);
         return {};
     }
@@ -33,8 +42,8 @@ class StoreWorkload : public testing::Test {
   protected:
     void SetUp() override { ASSERT_TRUE(workload.load(store)); }
 
-    void run_two_threads(Sharing sharing) {
-        workload.begin_slice(2, sharing);
+    void run_two_threads(Sharing sharing, Mix mix = Mix::four_puts) {
+        workload.begin_slice({2, mix, sharing});
         for (unsigned turn = 0; turn < 1000; ++turn) ASSERT_TRUE(workload.commit(store, turn % 2));
         ASSERT_TRUE(workload.check(store));
     }
@@ -54,7 +63,7 @@ TEST_F(StoreWorkload, ALostCommitIsFound) {
 TEST_F(StoreWorkload, AValueOfAnEarlierSliceIsFound) {
     run_two_threads(Sharing::same_keys);
     store.loses_puts = true;
-    workload.begin_slice(1, Sharing::same_keys);
+    workload.begin_slice({});
     ASSERT_TRUE(workload.commit(store, 0));
     EXPECT_FALSE(workload.check(store));
 }
@@ -65,6 +74,31 @@ TEST_F(StoreWorkload, AChangedValueOrAMissingKeyIsFound) {
     EXPECT_FALSE(workload.check(store));
     store.data.erase(key_of(7));
     EXPECT_FALSE(workload.check(store));
+}
+
+TEST_F(StoreWorkload, ALostIncrementIsFound) {
+    run_two_threads(Sharing::same_keys, Mix::hot_key);
+    store.loses_puts = true;
+    ASSERT_TRUE(workload.commit(store, 1));
+    EXPECT_FALSE(workload.check(store));
+}
+
+TEST_F(StoreWorkload, AReadOfAnotherKeysValueIsFound) {
+    run_two_threads(Sharing::same_keys, Mix::ycsb_b);
+    const auto reads_are_right = [&] {
+        for (int read = 0; read < 1000; ++read)
+            if (!workload.read(store, 0)) return false;
+        return true;
+    };
+    ASSERT_TRUE(reads_are_right());
+    for (auto& [key, value] : store.data) value = store.data[key_of(7)];
+    EXPECT_FALSE(reads_are_right());
+}
+
+TEST_F(StoreWorkload, AScanThatMissesARowIsFound) {
+    ASSERT_TRUE(workload.scan(store, 0));
+    store.data.erase(key_of(7));
+    EXPECT_FALSE(workload.scan(store, 0));
 }
 
 TEST_F(StoreWorkload, ThreadsWithDifferentKeysShareNone) {
