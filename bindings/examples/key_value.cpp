@@ -1,5 +1,5 @@
-// A transactional key-value store that runs for ever in a pool of fixed size. The program counts
-// its own runs.
+// A subclass of LoggedState: a small store that runs for ever in a pool of fixed size. The program
+// counts its own runs. store.cpp uses the ready-made KeyValueStore.
 #include <cinnabar/logged_state.hpp>
 #include <cstdio>
 #include <map>

@@ -36,6 +36,8 @@ if(TARGET example_add_user)
              COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/add_user_test $<TARGET_FILE:example_add_user>)
     add_test(NAME examples.orders COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/orders_test
              $<TARGET_FILE:example_orders> $<TARGET_FILE:example_key_value>)
+    add_test(NAME examples.store
+             COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/store_test $<TARGET_FILE:example_store>)
     add_test(NAME examples.raft_log
              COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/raft_log_test $<TARGET_FILE:example_raft_log>)
     add_test(NAME examples.guest_book
