@@ -3,7 +3,7 @@
 #include <cinnabar/asio.hpp>
 // That header comes before those of Asio.
 #include <asio/steady_timer.hpp>
-#include <cinnabar/logged_state.hpp>
+#include <cinnabar/key_value_store.hpp>
 #include <cinnabar/rpc.hpp>
 #include <cstdio>
 #include <mutex>
@@ -15,13 +15,6 @@ namespace {
 
 constexpr std::chrono::milliseconds kWork{10};
 
-struct Keys final : LoggedState {
-    Keys() : LoggedState("keys") {}
-    using LoggedState::write, LoggedState::write_async;
-    void apply(const Fields&) override {}
-    void save(const Emit&) const override {}
-};
-
 // NOLINTBEGIN(clang-analyzer-core.CallAndMessage): it does not construct a coroutine's promise.
 with_asio::Async<std::string> work_in_loop(RpcResponder call) {
     // It occupies the loop, as computing does. Python skips the calls that have ended by itself.
@@ -29,9 +22,9 @@ with_asio::Async<std::string> work_in_loop(RpcResponder call) {
     co_return std::string();
 }
 
-with_asio::Async<std::string> write_in_loop(Keys& keys, RpcResponder call) {
+with_asio::Async<std::string> write_in_loop(KeyValueStore& keys, RpcResponder call) {
     const auto write = [&](const auto& done) {
-        return call.within([&] { return keys.write_async(call.tid(), "hot", {""}, done); });
+        return call.within([&] { return keys.put_async(call.tid(), "hot", "", done); });
     };
     const Result<void> written = co_await with_asio::result_of<void>(write);
     if (!written) co_return fail(written.error());
@@ -43,7 +36,7 @@ with_asio::Async<std::string> write_in_loop(Keys& keys, RpcResponder call) {
 
 void serve() {
     value_or_exit(Log::create("1.pool", {.pool_bytes = 16 << 20}));
-    Keys keys;
+    KeyValueStore keys("keys");
     std::mutex mutex;
     asio::io_context loop;
     const auto rpc = value_or_exit(
@@ -54,7 +47,7 @@ void serve() {
         return {};
     }));
     value_or_exit(rpc->handle("blocking write", [&](const RpcRequest& request) {
-        return keys.write(request.tid, "hot", {""}).map([] {
+        return keys.put(request.tid, "hot", "").map([] {
             std::this_thread::sleep_for(kWork);
             return std::string();
         });

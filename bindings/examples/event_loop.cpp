@@ -3,42 +3,31 @@
 #include <cinnabar/asio.hpp>
 // That header comes before those of Asio.
 #include <asio/signal_set.hpp>
-#include <cinnabar/logged_state.hpp>
+#include <cinnabar/key_value_store.hpp>
 #include <cinnabar/rpc.hpp>
 #include <cstdio>
-#include <set>
 
 using namespace cinnabar;  // NOLINT(google-build-using-namespace)
 using with_asio::Async, with_asio::result_of;
 
 namespace {
 
-struct Tickets final : LoggedState {
-    Tickets() : LoggedState("tickets") {}
-    using LoggedState::write_async;
-    void apply(const Fields& record) override { seats.insert(record[0]); }
-    void save(const Emit& emit) const override {
-        for (const std::string& seat : seats) emit({seat});
-    }
-    std::set<std::string> seats;
-};
-
 const char* const kShop = "ipc://shop.socket";
 
 // NOLINTBEGIN(clang-analyzer-core.CallAndMessage): it does not construct a coroutine's promise.
-Async<std::string> sell(Tickets& sold, RpcResponder call) {
+Async<std::string> sell(KeyValueStore& sold, RpcResponder call) {
     const std::string seat(call.payload());
     const auto write = [&](const auto& done) {
-        return call.within([&] { return sold.write_async(call.tid(), seat, {seat}, done); });
+        return call.within([&] { return sold.put_async(call.tid(), seat, "sold", done); });
     };
     const Result<void> written = co_await result_of<void>(write);
     co_return written.map([] { return std::string(); });
 }
 
-asio::awaitable<void> order(RpcNode& rpc, Tickets& own, std::string seat) {
+asio::awaitable<void> order(RpcNode& rpc, KeyValueStore& own, std::string seat) {
     Transaction purchase = rpc.node().begin();
     const auto write = [&](const auto& done) {
-        return own.write_async(purchase.tid(), seat, {seat}, done);
+        return own.put_async(purchase.tid(), seat, "bought", done);
     };
     const auto call = [&](const auto& done) {
         const Attachment attached(purchase.tid());  // Do not keep one over a co_await.
@@ -57,7 +46,7 @@ int main(int argc, char** /*argv*/) {  // NOLINT(bugprone-exception-escape)
     const bool is_shop = argc > 1;
     const std::string pool = is_shop ? "shop.pool" : "buyer.pool";
     (void)Log::create(pool);  // It may exist already.
-    Tickets tickets;
+    KeyValueStore tickets("tickets");
     asio::io_context loop;  // The node's completions use it, so it outlives the node.
     asio::signal_set stop(loop);
     RpcOptions calls{.plain_text = true};
@@ -78,5 +67,5 @@ int main(int argc, char** /*argv*/) {  // NOLINT(bugprone-exception-escape)
     const with_asio::Leader leader(loop, *rpc);
     loop.run();
     value_or_exit(rpc->node().drain(std::chrono::seconds(10)));
-    std::printf("%zu tickets\n", tickets.seats.size());
+    std::printf("%zu tickets\n", size_t{tickets.counters().rows});
 }

@@ -3,10 +3,9 @@
 #include <unistd.h>
 
 #include <atomic>
-#include <cinnabar/logged_state.hpp>
+#include <cinnabar/key_value_store.hpp>
 #include <cstdio>
 #include <latch>
-#include <set>
 
 using namespace cinnabar;  // NOLINT(google-build-using-namespace)
 
@@ -31,29 +30,15 @@ void append_many(const std::string& path) {
     ::close(event);
 }
 
-class Tickets : public LoggedState {
-  public:
-    Tickets() : LoggedState("tickets") {}
-    Result<void> sell(const Tid& tid, const std::string& seat) { return write(tid, seat, {seat}); }
-
-  private:
-    void apply(const Fields& record) override { sold_.insert(record[0]); }
-    void save(const Emit& emit) const override {
-        for (const std::string& seat : sold_) emit({seat});
-    }
-
-    std::set<std::string> sold_;
-};
-
 void commit_many(const std::string& path) {
     value_or_exit(Log::create(path));
     std::atomic<int> committed = 0;
     std::latch pending(kInFlight);
-    Tickets tickets;
+    KeyValueStore tickets("tickets");
     const auto node = value_or_exit(Node::open(path, {.services = {&tickets}}));
     for (int seat = 0; seat < kInFlight; ++seat) {
         Transaction transaction = node->begin();
-        value_or_exit(tickets.sell(transaction.tid(), std::to_string(seat)));
+        value_or_exit(tickets.put(transaction.tid(), std::to_string(seat), "sold"));
         value_or_exit(transaction.commit_async([&](const Result<void>& result) {
             if (result) ++committed;
             pending.count_down();

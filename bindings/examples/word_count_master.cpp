@@ -7,7 +7,7 @@
 // take effect exactly once: its files, its "done" mark and its totals commit together.
 #include <cinnabar/files.hpp>
 #include <cinnabar/grpc.hpp>
-#include <cinnabar/logged_state.hpp>
+#include <cinnabar/key_value_store.hpp>
 #include <cinnabar/memory.hpp>
 #include <condition_variable>
 #include <fstream>
@@ -19,7 +19,6 @@
 
 using cinnabar::Errc;
 using cinnabar::Error;
-using cinnabar::Fields;
 using cinnabar::GrpcNode;
 using cinnabar::Result;
 using cinnabar::Tid;
@@ -45,34 +44,6 @@ grpc::Status refusal(const Error& error) {
     return status_of(error);
 }
 
-// A task's name begins with the number of its phase.
-class TaskTable final : public cinnabar::LoggedState {
-  public:
-    using LoggedState::LoggedState;
-
-    void mark(const Tid& tid, const std::string& task, const char* state) {
-        must(write(tid, task, {task, state}));
-    }
-    // The open tasks of the earliest phase that has some.
-    Names runnable(const Tid& tid) {
-        Names tasks;
-        must(read(tid, {"", std::nullopt}, [&](auto) {
-            for (const auto& [task, state] : states_)
-                if (state == "open" && (tasks.empty() || tasks[0][0] == task[0]))
-                    tasks.push_back(task);
-        }));
-        return tasks;
-    }
-
-  private:
-    void apply(const Fields& record) override { states_[record[0]] = record[1]; }
-    void save(const Emit& emit) const override {
-        for (const auto& [task, state] : states_) emit({task, state});
-    }
-
-    std::map<std::string, std::string> states_;
-};
-
 struct Totals {
     uint64_t tasks = 0, done = 0, words = 0;
 };
@@ -85,7 +56,14 @@ class Job {
           memory_("totals", {.regions = {{folder + "/totals", sizeof(Totals)}}}) {}
 
     std::vector<cinnabar::Service*> participants() { return {&tasks_, &files_, &memory_}; }
-    Names runnable(const Tid& tid) { return tasks_.runnable(tid); }
+
+    // Returns the open tasks of the earliest phase that has some.
+    Names runnable(const Tid& tid) {
+        Names tasks;
+        for (const auto& [task, state] : must(tasks_.scan(tid, cinnabar::KeyRange::all())))
+            if (state == "open" && (tasks.empty() || tasks[0][0] == task[0])) tasks.push_back(task);
+        return tasks;
+    }
 
     // Adds to the totals, and returns them.
     Totals count(const Tid& tid, const Totals& more) {
@@ -119,7 +97,7 @@ class Job {
         }
         require(input.eof(), "cannot read '" + path + "'");
         must(files_.create(tid, "source", version_of(path)));
-        for (const std::string& task : tasks) tasks_.mark(tid, task, "open");
+        for (const std::string& task : tasks) must(tasks_.put(tid, task, "open"));
         count(tid, {.tasks = tasks.size()});
     }
 
@@ -141,7 +119,7 @@ class Job {
         for (const std::string& file : must(files_.list(tid, task.native())))
             must(files_.remove(tid, (task / file).native()));
         must(files_.remove(tid, task.native()));
-        tasks_.mark(tid, task, "done");
+        must(tasks_.put(tid, task.native(), "done"));
         count(tid, {.done = 1, .words = output.words()});
     }
 
@@ -157,7 +135,7 @@ class Job {
         return {task.starts_with('2') ? "3-merge" : ""};
     }
 
-    TaskTable tasks_{"tasks"};
+    cinnabar::KeyValueStore tasks_{"tasks"};  // A task's name begins with the number of its phase.
     cinnabar::TransactionalFiles files_;
     cinnabar::RecoverableMemory memory_;
 };
