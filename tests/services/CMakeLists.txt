@@ -3,7 +3,6 @@ cinnabar_test(services SOURCES locks_test.cpp logged_state_test.cpp files_test.c
               heap_test.cpp region_growth_test.cpp golden_test.cpp serialisable_test.cpp
               large_state_test.cpp async_locks_test.cpp
               LIBRARIES services UNOPTIMISED TIMEOUT 1200 FULL "*Mutant.*")
-target_include_directories(test_services PRIVATE ${PROJECT_SOURCE_DIR}/bindings)
 target_link_options(test_services PRIVATE LINKER:--wrap=fsync,--wrap=renameat
                     LINKER:--wrap=fdatasync,--wrap=posix_fallocate)
 if(TARGET cinnabar_crash_directory AND NOT CINNABAR_SANITIZE)

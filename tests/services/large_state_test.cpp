@@ -1,7 +1,7 @@
 // A LoggedState with large transactions, deferred records, and checkpoints beside its commits.
 #include <random>
+#include "cinnabar/key_value_store.hpp"
 #include "cinnabar/retry.hpp"
-#include "examples/large_store.hpp"
 
 #include "fixture.hpp"
 #include "locks/lock_list.hpp"
@@ -233,12 +233,12 @@ TEST_P(LargeState, TransactionsCommitWhileTheNodeSavesASnapshot) {
 }
 
 // The writers log many times the pool's size, and each checkpoint runs beside them.
-TEST_P(LargeState, TheExampleStoreLosesNoCommitBesideItsCheckpoints) {
+TEST_P(LargeState, AKeyValueStoreLosesNoCommitBesideItsCheckpoints) {
     const auto pool = make_pool(1, 16 << 20);
     constexpr int kKeys = 500, kRounds = 20;
     const auto value_of_round = [](int round) { return std::string(1000, char('a' + round)); };
     {
-        LargeStore store("store");
+        KeyValueStore store("store");
         const auto node = open_node({&store}, pool);
         const auto write = [&](const std::string& prefix) {
             for (int step = 0; step < kKeys * kRounds; ++step)
@@ -253,7 +253,7 @@ TEST_P(LargeState, TheExampleStoreLosesNoCommitBesideItsCheckpoints) {
         write("b");
         other.get();
     }
-    LargeStore store("store");
+    KeyValueStore store("store");
     const auto node = open_node({&store}, pool);
     const Transaction reader = node->begin();
     for (const std::string prefix : {"a", "b"})
