@@ -130,13 +130,17 @@ RangeScan KeyValueStore::begin_scan(const Tid& tid, const KeyRange& keys,
     return {*rows_, read, keys, options, may_stop};
 }
 
-// `take` receives the rows of each step, and returns whether the scan goes on.
+// `take` receives the rows of each step, and returns whether the scan goes on. A handler takes its
+// turn on the whole range, so that the transaction's other handlers cannot write between two pieces.
 Result<void> KeyValueStore::scan_in_steps(const Tid& tid, const KeyRange& keys,
                                           const ScanOptions& options, bool may_stop,
                                           const std::function<bool(Rows&)>& take) {
     if (auto valid = check_bounds(keys); !valid) return valid;
     RangeScan scan = begin_scan(tid, keys, options, may_stop);
     if (scan.is_finished()) return lock(tid, {{}, ""}, options.mode);
+    const LockView whole = LockView::of(keys, options.mode);
+    if (auto* const handler = HandlerTurns::Handler::current(tid); handler && !whole.is_empty())
+        if (auto taken = handler->take_turn(&parts_->locks, whole); !taken) return taken;
     for (Rows rows; !scan.is_finished(); rows.clear()) {
         if (!scan.has_piece())
             if (auto piece = scan.next_piece(); !piece) return fail(std::move(piece.error()));

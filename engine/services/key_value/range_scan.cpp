@@ -88,11 +88,12 @@ size_t RangeScan::step(std::optional<KeyRange>& range, PendingWrites* own, size_
     static const PendingWrites::ByKey no_writes;
     CNB_CHECK(range.has_value() && rows_max > 0);
     const std::span<const Fields> records = own != nullptr ? own->records() : std::span<Fields>();
-    if (!own_writes_) own_writes_ = records.size();
+    if (found != nullptr && !own_writes_) own_writes_ = records.size();
+    const std::span<const Fields> seen = records.first(own_writes_.value_or(records.size()));
     const PendingWrites::ByKey& by_key = own != nullptr ? own->by_key() : no_writes;
     size_t rows = 0;
     rows_.read([&](const TreeNode* root, const EarlyCommits::Changes& early) {
-        MergedCursor cursor(root, early, by_key, records.first(*own_writes_), *range, is_reverse_);
+        MergedCursor cursor(root, early, by_key, seen, *range, is_reverse_);
         for (size_t keys = 1, bytes = 0;; ++keys) {
             const std::optional<MergedCursor::Entry> entry = cursor.next();
             if (!entry) return range.reset();

@@ -46,7 +46,8 @@ class RangeScan {
     const bool is_growing_;
     size_t rows_wanted_;
     size_t rows_in_piece_ = 1;
-    // The scan sees so many of the transaction's writes: those before its first step.
+    // The scan sees so many of the transaction's writes: those before its first read under a lock.
+    // Another handler of the transaction may still write while the scan waits for that lock.
     std::optional<size_t> own_writes_;
     KeyRange locked_{{}, ""};
     std::optional<KeyRange> piece_;  // It is the part of `locked_` that has not been read.
