@@ -26,21 +26,13 @@ FACTORS = (2, 5)
 WORKLOADS = {"one call": ("work", 1), "three calls": ("work", 3), "hot key": ("write", 1)}
 
 
-class Keys(cnb.LoggedState):
-    def apply(self, record: tuple[bytes, ...]) -> None:
-        pass
-
-    def save(self) -> list[list[bytes]]:
-        return []
-
-
-def open_node(number: int, services: list[Keys], peers: list[str]) -> cnb.RpcNode:
+def open_node(number: int, services: list[cnb.KeyValueStore], peers: list[str]) -> cnb.RpcNode:
     cnb.create(f"{number}.pool", pool_bytes=16 << 20)
     return cnb.RpcNode(f"{number}.pool", services, id=number, peers=peers, plain_text=True)
 
 
 async def serve() -> None:
-    keys, mutex = Keys("keys"), threading.Lock()
+    keys, mutex = cnb.KeyValueStore("keys"), threading.Lock()
 
     def work(_: cnb.Request) -> None:
         with mutex:
@@ -50,11 +42,11 @@ async def serve() -> None:
         time.sleep(WORK_S)  # It occupies the loop, as computing does.
 
     def write(request: cnb.Request) -> None:
-        keys.write(request, "hot", [b""])
+        keys.put(request, "hot", b"")
         time.sleep(WORK_S)
 
     async def write_async(request: cnb.Request) -> None:
-        await keys.write_async(request, "hot", [b""])
+        await keys.put_async(request, "hot", b"")
         await asyncio.sleep(WORK_S)
 
     with open_node(1, [keys], []) as node:
