@@ -19,7 +19,8 @@ class StoreHooks {
     // The store has recovered from this log. The call is repeated with null before the log closes.
     virtual void attach(const Stream* log) = 0;
     // It replaces Service::end for a commit of this node alone on a disk. The transaction can no
-    // longer abort, but a crash loses it until the record is durable.
+    // longer abort, but a crash loses it until the record is durable. Service::end may still
+    // follow after that, and must then change nothing.
     virtual void end_early(const Tid& tid, Lsn commit) = 0;
     virtual StoreCounters counters() = 0;
 };

@@ -72,6 +72,9 @@ bool OwnerPath::reach_outcome(Branch& branch, bool commit, ShardLock& lock) cons
 // The exception to rule 2. Returns false if the transaction was promoted meanwhile. The store
 // counts as notified from the start. Otherwise a checkpoint would list the transaction as open, and
 // recovery would apply it again, over the later writes that the saved state has.
+//
+// The machine is not told of an early end, because it would forget a commit that can still be lost.
+// After a promotion it notifies the store again, which then has nothing left to do.
 bool OwnerPath::notify_early(Branch& branch, ShardLock& lock) const {
     const Lsn record = branch.path.commit_record.value();
     std::vector<Participation>& parts = branch.participations;
@@ -79,14 +82,11 @@ bool OwnerPath::notify_early(Branch& branch, ShardLock& lock) const {
         const ServiceId service = parts[i].service;
         if (parts[i].path.vote != Vote::recoverable || !to_.participants.ends_early(service))
             continue;
-        parts[i].is_notified = parts[i].path.is_notified = true;
+        parts[i].is_notified = true;
         lock.unlock();
         to_.participants.notify_early(branch.tid, service, record);
         lock.lock();
-        if (!branch.is_short()) {
-            stepper_.step(commit::EndDone{branch.tid, service}, *branch.resumed);
-            return false;
-        }
+        if (!branch.is_short()) return false;
         parts[i].path.has_ended = true;
     }
     return true;

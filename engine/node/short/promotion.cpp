@@ -187,7 +187,8 @@ void Promotion::replay_votes(Branch& branch, Actions* actions, std::optional<Lsn
 void Promotion::replay_notifications(Branch& branch, Actions* actions) const {
     for (const bool delayed : {false, true})
         for (const Participation& part : branch.participations)
-            if (part.path.has_ended && (part.path.role == ServiceClass::delayed) == delayed)
+            if (part.path.is_notified && part.path.has_ended &&
+                (part.path.role == ServiceClass::delayed) == delayed)
                 replay(branch, commit::EndDone{branch.tid, part.service}, actions);
     if (actions == nullptr) return;
     actions->notifications.erase_if([&](const Actions::Notify& one) {

@@ -33,7 +33,7 @@ struct ShortState {
         bool is_asked = false, has_answered = false;
         Vote vote = Vote::none;
         bool is_notified = false;  // The short path has begun its notification.
-        bool has_ended = false;    // It has returned from its notification.
+        bool has_ended = false;    // It has returned from that, or from an early end.
         // The number of its prepare request. An owner asks only once, and leaves it at 0.
         uint32_t asked_as = 0;
         uint32_t request = 0;  // After a promotion, the machine's number for that request.

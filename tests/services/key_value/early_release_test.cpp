@@ -157,6 +157,18 @@ TEST_P(EarlyRelease, TheOutcomeIsUnknownUntilTheSync) {
     EXPECT_EQ(present().front().second, "2");
 }
 
+TEST_P(EarlyRelease, APromotedCommitIsListedAndNotCountedUntilTheSync) {
+    const uint64_t committed_before = node_->counters().committed;
+    Tid tid;
+    const Later<void> first = begin_commit(&tid);
+    must(node_->outcome(tid));
+    EXPECT_EQ(std::ranges::count(node_->transactions(), tid, &TransactionStatus::tid), 1);
+    EXPECT_EQ(node_->counters().committed, committed_before);
+    resume();
+    must(first.get());
+    EXPECT_EQ(present(), (Rows{{"hot", "1"}, {"quiet", "old"}}));
+}
+
 // The second transaction is promoted, so it is applied to the tree after its own sync.
 TEST_P(EarlyRelease, ALaterCommitOfAnyKindFollowsAnEarlyOne) {
     const Later<void> first = begin_commit();
