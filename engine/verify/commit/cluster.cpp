@@ -51,7 +51,8 @@ Cluster::Cluster(World& world, std::span<const std::unique_ptr<Disk>> disks,
       faults_(scenario.faults),
       votes_abort_(scenario.services.votes_abort),
       network_(scenario.make_network ? scenario.make_network(*this)
-                                     : std::make_unique<MessageNetwork>(*this)) {
+                                     : std::make_unique<MessageNetwork>(*this)),
+      workload_(scenario.make_workload ? scenario.make_workload(*this) : nullptr) {
     const auto add = [&](Disk* disk) {
         members_.push_back(std::make_unique<Member>(*this, NodeId{members_.size() + 1}, disk));
     };
@@ -111,6 +112,7 @@ void Cluster::start(Member& member) {
             take(transaction.outcome() == Outcome::undecided ? "restarts bound by a vote"
                                                              : "restarts owing an outcome");
     network_->on_start(member);
+    if (workload_ && member.is_up()) workload_->on_start(member);
 }
 
 void Cluster::end_faults() {
@@ -197,6 +199,7 @@ void Cluster::check() {
             return say(*member, wrong.tid, "VIOLATION: " + wrong.what);
     }
     network_->check();
+    if (workload_) workload_->check();
     if (register_.is_owing() && !coordinator_mismatches)
         fail(*members_.front(), {},
              "is up, but the register has pending acknowledgements: " + register_.dump());
@@ -304,9 +307,13 @@ void Cluster::begin(const Planned& planned) {
 
 void Cluster::end(Member& owner, const Planned& planned, const Tid& tid) {
     if (!planned.heir || !owner.hand_over(tid, *planned.heir)) {
-        if (planned.commits && scenario_.shares_forces() && world_.chance(0.5))
-            return owner.commit_async(tid);
-        return owner.end(tid, planned.commits);
+        if (!planned.commits) return owner.end(tid, false);
+        const auto commit = [&] {
+            if (scenario_.shares_forces() && world_.chance(scenario_.async_commits))
+                return owner.commit_async(tid);
+            owner.end(tid, true);
+        };
+        return workload_ ? workload_->around_commit(owner, tid, commit) : commit();
     }
     take("is handed over");
     say(owner, tid, "transfers ownership to node " + text_of(*planned.heir));
@@ -321,6 +328,14 @@ void Cluster::take_over(Member& owner, const Tid& tid) {
 }
 
 void Cluster::do_job(Member& member, const Tid& tid, const Job& job, std::function<void()> done) {
+    if (!workload_) return work_on_ledger(member, tid, job, std::move(done));
+    workload_->work(member, tid, [this, &member, tid, &job, done = std::move(done)] {
+        work_on_ledger(member, tid, job, done);
+    });
+}
+
+void Cluster::work_on_ledger(Member& member, const Tid& tid, const Job& job,
+                             std::function<void()> done) {
     for (const List list : job.reads) member.read(tid, list);
     for (uint32_t i = 0; i < job.items; ++i) member.work(tid);
     go_on(member, std::make_shared<Task>(Task{tid, &job, 0, 0, std::move(done)}));
@@ -356,10 +371,23 @@ void Cluster::may_crash(Member& member, const char* where) {
     member.die();
 }
 
+// A scenario without this fault draws no number for it.
+void Cluster::may_fail_sync(Member& member) {
+    if (faults_.sync == 0 || !member.is_up() || !world_.chance(faults_.sync)) return;
+    take("a sync fails");
+    say(member, {}, "a sync fails");
+    member.fail_sync();
+    world_.after(microseconds(world_.below(kAway)), member.in_this_life([this, &member] {
+        say(member, {}, "power fails");
+        member.die();
+    }));
+}
+
 // These alone may ever come: that an operator was wrong, or may have been; and of restored pools.
 void Cluster::hear_alarm(Member& member, const std::string& what) {
     if (member.is_dying()) return;
     const auto says = [&](std::string_view words) { return what.find(words) != std::string::npos; };
+    if (member.has_failed_sync() && says("(simulated)")) return;
     const bool is_restored = counts_.paths.contains("a pool is restored");
     const bool is_written_off = counts_.paths.contains("writes off a node");
     if (counts_.paths.contains("a second node has an id") && says("have the same id")) return;
@@ -411,8 +439,9 @@ bool Cluster::may_lose_outcomes() const {
 
 void Cluster::finish(Member& member, const Tid& tid, const End& end) {
     if (end.cause) take("aborts: " + std::string(name_of(end.cause.reason)));
+    if (workload_) workload_->on_outcome(member, tid, end.outcome);
     if (end.outcome == Outcome::undecided && end.cause.reason != Reason::deadline &&
-        !may_lose_outcomes())
+        !may_lose_outcomes() && !member.has_failed_sync())
         return fail(member, tid, "reports 'undecided' to the owner before the deadline");
     if (end.outcome == Outcome::committed) hear(member, tid, Ending::committed);
     if (end.outcome == Outcome::aborted) hear(member, tid, Ending::aborted);

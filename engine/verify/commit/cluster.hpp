@@ -15,6 +15,7 @@
 #include "verify/commit/network.hpp"
 #include "verify/commit/scenario.hpp"
 #include "verify/commit/truth.hpp"
+#include "verify/commit/workload.hpp"
 #include "verify/commit/world.hpp"
 
 namespace cinnabar::cluster {
@@ -99,6 +100,7 @@ class Cluster {
     void finish(Member& owner, const Tid& tid, const End& end);
     void take_over(Member& owner, const Tid& tid);
     Vote draw_vote(bool is_early);
+    void may_fail_sync(Member& member);
 
     bool may_lose_outcomes() const;
     void meet_register(Member& member);
@@ -109,6 +111,7 @@ class Cluster {
     void start(Member& member);
     void bury_the_dead();
     void end(Member& owner, const Planned& planned, const Tid& tid);
+    void work_on_ledger(Member& member, const Tid& tid, const Job& job, std::function<void()> done);
     void go_on(Member& member, const std::shared_ptr<Task>& task);
     void call(Member& member, const std::shared_ptr<Task>& task, const Job& job);
 
@@ -117,7 +120,8 @@ class Cluster {
     Faults faults_;
     double votes_abort_;
     Truth truth_;
-    const std::unique_ptr<Network> network_;  // It outlives the members.
+    const std::unique_ptr<Network> network_;    // It outlives the members.
+    const std::unique_ptr<Workload> workload_;  // So does this, which may be null.
     std::vector<std::unique_ptr<Member>> members_;
     std::set<NodeId> away_;
     // The alarms about heuristic mismatches, by the participant and the start of the text.

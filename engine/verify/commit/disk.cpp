@@ -97,6 +97,10 @@ void Disk::on_fence(std::function<void()> call) {
     core_->medium().on_crash_point([call = std::move(call)](Site) { call(); });
 }
 
+void Disk::fail_next_sync() {
+    core_->medium().fail_next_sync();
+}
+
 void Disk::lose_power(std::mt19937_64& random) {
     left_ = core_->medium().image_of_power_loss(random);
 }

@@ -30,6 +30,8 @@ class Disk {
     Log open();
     // Called before each fence takes effect: power may fail there.
     void on_fence(std::function<void()> call);
+    // The next sync reports an error, and the pages that are dirty then are never written.
+    void fail_next_sync();
     // Power fails now: this is what the next open() finds, whatever the present life still writes.
     void lose_power(std::mt19937_64& random);
     // As a crash now would leave it; and that in place of what it holds, for the next open().

@@ -11,6 +11,7 @@ namespace cinnabar::cluster {
 
 void Member::start() {
     ++lives_;
+    has_failed_sync_ = false;
     ledger_ = std::make_unique<Ledger>(has_log() ? Keeps::records : Keeps::nothing,
                                        surroundings_of_ledger());
     auto opened = open();
@@ -21,10 +22,13 @@ void Member::start() {
 }
 
 Result<std::unique_ptr<node::Manager>> Member::open() {
+    std::vector<Service*> services;
+    if (cluster_.workload_) services = cluster_.workload_->make_participants(*this);
+    services.insert(services.begin(), ledger_.get());
     const NodeOptions options{
         .id = id_,
         .restored = is_restored_,
-        .services = {ledger_.get()},
+        .services = std::move(services),
         .on_alarm = [this](const std::string& what) { cluster_.hear_alarm(*this, what); },
         .on_notice =
             [this](const std::string& what) { cluster_.network_->on_notice(*this, what); }};
@@ -42,7 +46,10 @@ Result<std::unique_ptr<node::Manager>> Member::open() {
         return node::open_manager_without_log({{NodeId::kWithoutLog | name}, 1}, options, around);
     }
     Log log = disk_->open();
-    disk_->on_fence([this] { cluster_.may_crash(*this, "a fence"); });
+    disk_->on_fence([this] {
+        cluster_.may_crash(*this, "a fence");
+        cluster_.may_fail_sync(*this);
+    });
     return node::open_manager(std::move(log), options, around);
 }
 
@@ -53,6 +60,12 @@ void Member::die() {
         cluster_.truth().lose(id_);
     if (shared_force_) cluster_.take("fails before a shared force");
     is_dying_ = true;
+}
+
+void Member::fail_sync() {
+    CNB_CHECK(cluster_.scenario().domain == Domain::page);
+    disk_->fail_next_sync();
+    has_failed_sync_ = true;
 }
 
 void Member::copy_pool() {
@@ -72,6 +85,8 @@ bool Member::restore_pool() {
 void Member::bury() {
     is_dying_ = true;
     if (manager_) cluster_.network_->on_dying(*this);
+    // A Manager closes only when the completions of its waits have run.
+    if (manager_ && cluster_.workload_) manager_->waits().interrupt_all();
     run_due();
     // The owners go with the process.
     while (!owned_.empty()) end(owned_.begin()->first, false);
@@ -115,7 +130,7 @@ void Member::read(const Tid& tid, List list) {
 
 bool Member::write_checkpoint() {
     const auto written = ledger_->write_checkpoint();
-    if (!written && written.error().code != Errc::full)
+    if (!written && written.error().code != Errc::full && !has_failed_sync_)
         cluster_.fail(*this, {}, "no checkpoint: " + written.error().message);
     cluster_.say(*this, {}, written ? "writes a checkpoint" : written.error().message);
     return written.has_value();
@@ -164,8 +179,10 @@ Ledger::Surroundings Member::surroundings_of_ledger() {
                     const bool is_copy = !is_open() && cluster_.truth().is_of_copy(id_, tid);
                     if (!is_dying_ && !is_copy) cluster_.hear(*this, tid, how);
                 },
-            .complain = [this](const Tid& tid,
-                               const std::string& what) { cluster_.fail(*this, tid, what); },
+            .complain =
+                [this](const Tid& tid, const std::string& what) {
+                    if (!has_failed_sync_) cluster_.fail(*this, tid, what);
+                },
             .at_end =
                 [this](const Tid& tid, std::function<void()> what) {
                     (void)manager_->participants().resources().on_end(
@@ -199,8 +216,10 @@ void Member::notice_loss(NodeId id) {
 
 // --- the owner's process ------------------------------------------------------------------------
 
+// The age of a transaction chooses the victim of a deadlock, so it must not be the real clock's.
 Tid Member::begin(std::chrono::milliseconds deadline) {
-    node::Branch& branch = manager_->begin(deadline);
+    const auto began_us = static_cast<uint64_t>(now().time_since_epoch() / microseconds(1)) + 1;
+    node::Branch& branch = manager_->begin(deadline, cluster_.workload_ ? began_us : 0);
     owned_[branch.tid] = &branch;
     return branch.tid;
 }
@@ -270,6 +289,8 @@ void Member::run_at(Time when, std::function<void()> task) {
 
 // A shared force begins a while later, so that packets and failures can come before it.
 void Member::post(Lane lane, std::function<void()> job) {
+    if (lane == Lane::completion && cluster_.workload_ && is_up())
+        cluster_.workload_->on_wait_ended(*this);
     if (lane != Lane::force) return schedule(now(), {.run = std::move(job)});
     CNB_CHECK(!shared_force_);
     shared_force_ = std::move(job);

@@ -29,6 +29,9 @@ class Member final : private Executor, private node::Transport {
     void start();
     // Power fails now.
     void die();
+    // The sync that has begun fails, and with it the log of this incarnation.
+    void fail_sync();
+    bool has_failed_sync() const { return has_failed_sync_; }
     // The pool is copied; and lost, with the copy in its place.
     void copy_pool();
     bool restore_pool();  // false: there is none
@@ -106,6 +109,7 @@ class Member final : private Executor, private node::Transport {
     Disk* const disk_;
     uint64_t lives_ = 0;
     bool is_dying_ = false;
+    bool has_failed_sync_ = false;
     Disk::Copy copy_;           // empty: there is none
     bool is_restored_ = false;  // since the last life
     Time awake_from_;

@@ -20,6 +20,7 @@ namespace cinnabar::cluster {
 
 class Cluster;
 class Network;
+class Workload;
 
 // A call to a node, and the calls that its handler makes.
 struct Job {
@@ -57,6 +58,8 @@ struct Faults {
     double repeat = 0;   // of a message
     double operate =
         0;  // when a session has broken: somebody decides for all that wait for its end
+    // A sync of a disk fails. The node goes on for a while, and then loses power.
+    double sync = 0;
     // Power fails at these of all fences, messages and replies, counted from 0.
     std::set<uint64_t> crashes_at = {};
 };
@@ -91,8 +94,11 @@ struct Scenario {
     std::vector<NodeId> away = {};
     Domain domain = Domain::cache_line;  // With `page`, the logs are on disks.
     RoundRole role = RoundRole::none;    // of the thread that reads packets and runs jobs
+    double async_commits = 0.5;          // The share of commit_async where forces are shared.
     // If it is empty, the network is a MessageNetwork.
     std::function<std::unique_ptr<Network>(Cluster&)> make_network = {};
+    // If it is empty, the nodes have only their ledgers.
+    std::function<std::unique_ptr<Workload>(Cluster&)> make_workload = {};
 
     // Whether packets, handlers and owners leave their forces to the node's ForceQueue.
     bool shares_forces() const { return domain == Domain::page || role != RoundRole::none; }

@@ -1,5 +1,10 @@
 # Many real nodes in a simulated world; and the same over a protocol that goes wrong.
-cinnabar_test(cluster SOURCES scale_test.cpp simulation_test.cpp LIBRARIES cluster TIMEOUT 600)
+add_library(store_simulation OBJECT store_history.cpp store_scenario.cpp store_workload.cpp)
+target_include_directories(store_simulation PRIVATE ${cinnabar_SOURCE_DIR}/engine)
+target_link_libraries(store_simulation PRIVATE cinnabar::cluster cinnabar::services cinnabar_flags)
+
+cinnabar_test(cluster SOURCES scale_test.cpp simulation_test.cpp store_simulation_test.cpp
+              LIBRARIES store_simulation cluster services TIMEOUT 600)
 if(NOT CINNABAR_SANITIZE)
     cinnabar_test(cluster_mutants SOURCES mutant_test.cpp short_mutant_test.cpp
                                           ../../commit/cluster.cpp
