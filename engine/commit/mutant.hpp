@@ -44,9 +44,28 @@ namespace cinnabar::commit {
     X(short_votes_not_awaited)                                                               \
     X(short_acks_not_awaited)
 
+// These break the rules of early release in COMMIT.md, and only a KeyValueStore shows them.
+#define CNB_STORE_MUTANTS(X)                       \
+    X(store_ends_at_vote)     /* Rule 1. */        \
+    X(store_tree_not_durable) /* Rule 2. */        \
+    X(store_snapshot_lags)    /* Rule 3. */        \
+    X(store_renewal_lags)                          \
+    X(store_direct_commit_overtakes) /* Rule 4. */ \
+    X(store_get_does_not_wait)       /* Rule 5. */ \
+    X(store_scan_does_not_wait)                    \
+    X(store_async_read_does_not_wait)              \
+    X(store_get_ignores_erase)                     \
+    X(store_scan_ignores_erase)                    \
+    X(store_read_ignores_failure)                  \
+    X(store_vote_does_not_wait) /* Rule 6. */      \
+    X(store_vote_ignores_failure)                  \
+    X(store_not_notified)           /* Rule 7. */  \
+    X(store_checkpoint_omits_early) /* Rule 8. */  \
+    X(store_commit_forgotten_early) /* Rule 9. */
+
 enum class Mutant : uint8_t {
 #define CNB_MUTANT(name) name,
-    CNB_COMMIT_MUTANTS(CNB_MUTANT)
+    CNB_COMMIT_MUTANTS(CNB_MUTANT) CNB_STORE_MUTANTS(CNB_MUTANT)
 #undef CNB_MUTANT
 };
 

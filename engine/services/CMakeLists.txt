@@ -1,5 +1,5 @@
 # Ready-made participants. Of the node, they use the public headers, loop_relief.hpp and
-# store_hooks.hpp.
+# store_hooks.hpp. The store's mutants are in commit/mutant.hpp.
 cinnabar_room(services
     SOURCES retry.cpp
             locks/locks.cpp locks/lock_manager.cpp

@@ -5,6 +5,7 @@
 
 #include "base/check.hpp"
 #include "base/memory_shortage.hpp"
+#include "commit/mutant.hpp"
 #include "node/manager.hpp"
 #include "node/participants/store_hooks.hpp"
 
@@ -162,6 +163,9 @@ std::optional<commit::VoteGiven> Participants::ask(const Actions::Prepare& prepa
         const OnMemoryShortage throws(OnMemoryShortage::fail);
         const std::optional<Vote> vote = Access::vote(*service, prepare, gate);
         if (!vote) return {};
+        if (commit::mutant(commit::Mutant::store_ends_at_vote) && vote == Vote::recoverable &&
+            !prepare.is_early && ends_early(prepare.service))
+            notify_early(prepare.tid, prepare.service, log_.appended());
         return answer(*vote, false);
     } catch (...) {
         reporter_.alarm(describe_exception(*service) + " when it was asked to vote on " +

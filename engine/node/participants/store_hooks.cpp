@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/memory_shortage.hpp"
+#include "commit/mutant.hpp"
 #include "node/manager.hpp"
 
 namespace cinnabar::node {
@@ -15,8 +16,10 @@ Result<PendingWait> force_async(const Service& service, Lsn lsn,
     return manager.waits().enter().map([&] {
         const auto wait = std::make_shared<detail::SteppedWait>();
         manager.driver().forces().add(
-            lsn, Lane::completion,
-            [&log = manager.node_log(), lsn, wait] { wait->end(log.force(lsn)); });
+            lsn, Lane::completion, [&log = manager.node_log(), lsn, wait] {
+                if (commit::mutant(commit::Mutant::store_read_ignores_failure)) wait->end({});
+                wait->end(log.force(lsn));
+            });
         return wait->subscribe(manager.waits(), std::move(done));
     });
 }
@@ -25,7 +28,8 @@ void vote_when_durable(const Service& service, const Question& question, Lsn lsn
     const OnMemoryShortage waits(OnMemoryShortage::wait);
     Manager& manager = Manager::behind(service);
     manager.driver().forces().add(lsn, Lane::resumed, [&manager, question, lsn] {
-        const Result<void> forced = manager.node_log().force(lsn);
+        Result<void> forced = manager.node_log().force(lsn);
+        if (commit::mutant(commit::Mutant::store_vote_ignores_failure)) forced = {};
         if (!forced) manager.explain_abort(question.tid(), forced.error());
         manager.answer(Manager::vote_on(question, forced ? Vote::volatile_state : Vote::abort),
                        Services::without_waiting);

@@ -82,12 +82,14 @@ bool OwnerPath::notify_early(Branch& branch, ShardLock& lock) const {
         const ServiceId service = parts[i].service;
         if (parts[i].path.vote != Vote::recoverable || !to_.participants.ends_early(service))
             continue;
-        parts[i].is_notified = true;
+        parts[i].is_notified = !commit::mutant(commit::Mutant::store_not_notified);
         lock.unlock();
         to_.participants.notify_early(branch.tid, service, record);
         lock.lock();
         if (!branch.is_short()) return false;
         parts[i].path.has_ended = true;
+        if (commit::mutant(commit::Mutant::store_commit_forgotten_early))
+            parts[i].path.is_notified = true;
     }
     return true;
 }

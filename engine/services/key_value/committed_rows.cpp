@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "base/check.hpp"
+#include "commit/mutant.hpp"
 #include "services/key_value/cursors.hpp"
 #include "services/key_value/row_record.hpp"
 
@@ -24,7 +25,7 @@ void CommittedRows::apply(std::span<const Fields> records) {
     const std::lock_guard lock(mutex_);
     CNB_CHECK(!has_missed_a_commit_);
     has_missed_a_commit_ = true;
-    apply_durable_commits();
+    if (!commit::mutant(commit::Mutant::store_direct_commit_overtakes)) apply_durable_commits();
     apply_to_tree(records);
     has_missed_a_commit_ = false;
 }
@@ -35,6 +36,7 @@ void CommittedRows::apply_early(Lsn commit, std::span<Fields> records) {
     has_missed_a_commit_ = true;
     apply_durable_commits();
     oldest_early_ = std::min(oldest_early_.load(), commit);
+    if (commit::mutant(commit::Mutant::store_tree_not_durable)) apply_to_tree(records);
     early_.add(commit, records);
     has_missed_a_commit_ = false;
 }
@@ -103,13 +105,14 @@ Result<std::shared_ptr<FrozenRows>> CommittedRows::freeze() {
         return fail(
             Errc::failed,
             "store '" + name_ + "' ran out of memory, and lacks a commit: open the node again");
-    apply_durable_commits();
+    if (!commit::mutant(commit::Mutant::store_snapshot_lags)) apply_durable_commits();
     return freeze_tree();
 }
 
 // A thread that moves a commit into the tree counts the change before it removes the commit. So the
 // loads must be in this order.
 bool CommittedRows::is_current(const FrozenRows& frozen) const {
+    if (commit::mutant(commit::Mutant::store_renewal_lags)) return changes_ == frozen.changes;
     return !is_forked() && !is_durable(oldest_early_.load(std::memory_order_acquire)) &&
            changes_.load(std::memory_order_acquire) == frozen.changes;
 }
@@ -119,6 +122,7 @@ LoggedState::CheckpointSnapshot CommittedRows::freeze_for_checkpoint() {
     CNB_CHECK(!has_missed_a_commit_);
     std::vector<EarlyCommits::Records> early;
     for (const auto& [commit, records] : early_.commits()) early.push_back(records);
+    if (commit::mutant(commit::Mutant::store_checkpoint_omits_early)) early.clear();
     return [frozen = freeze_tree(), early = std::move(early)](const LoggedState::Emit& emit) {
         emit({std::string(kRowTag)});
         const KeyRange all = KeyRange::all();

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "commit/mutant.hpp"
 #include "node/participants/store_hooks.hpp"
 #include "services/key_value/async_scan.hpp"
 #include "services/key_value/committed_rows.hpp"
@@ -104,7 +105,8 @@ Result<KeyValueStore::Value> KeyValueStore::get(const Tid& tid, std::string_view
                                      const services::EarlyCommits::Changes& early) {
         if (const auto change = early.find(key); change != early.end()) {
             value = services::value_in(*change->second.record);
-            early_commit = change->second.commit;
+            if (value || !commit::mutant(commit::Mutant::store_get_ignores_erase))
+                early_commit = change->second.commit;
         } else if (const services::Row* const row = services::find_row(root, key)) {
             value = row->value();
         }
@@ -117,6 +119,7 @@ Result<KeyValueStore::Value> KeyValueStore::get(const Tid& tid, std::string_view
     };
     Result<void> done = check_sizes(key);
     if (done) done = look_up(tid, key, std::ref(look), mode);
+    if (commit::mutant(commit::Mutant::store_get_does_not_wait)) early_commit = {};
     if (done && must_await(early_commit, mode)) done = force(early_commit);
     if (!done) return fail(std::move(done.error()));
     return value;
@@ -131,7 +134,8 @@ RangeScan KeyValueStore::begin_scan(const Tid& tid, const KeyRange& keys,
 }
 
 // `take` receives the rows of each step, and returns whether the scan goes on. A handler takes its
-// turn on the whole range, so that the transaction's other handlers cannot write between two pieces.
+// turn on the whole range, so that the transaction's other handlers cannot write between two
+// pieces.
 Result<void> KeyValueStore::scan_in_steps(const Tid& tid, const KeyRange& keys,
                                           const ScanOptions& options, bool may_stop,
                                           const std::function<bool(Rows&)>& take) {
@@ -145,7 +149,8 @@ Result<void> KeyValueStore::scan_in_steps(const Tid& tid, const KeyRange& keys,
         if (!scan.has_piece())
             if (auto piece = scan.next_piece(); !piece) return fail(std::move(piece.error()));
         if (auto done = scan.read(rows); !done) return done;
-        if (must_await(scan.last_early_commit(), options.mode))
+        if (must_await(scan.last_early_commit(), options.mode) &&
+            !commit::mutant(commit::Mutant::store_scan_does_not_wait))
             if (auto done = force(scan.last_early_commit()); !done) return done;
         if (!take(rows)) break;
     }
@@ -204,6 +209,7 @@ Result<PendingWait> KeyValueStore::scan_async(const Tid& tid, const KeyRange& ke
     const auto await_commit = [this, mode](Lsn commit,
                                            Next next) -> std::optional<Result<PendingWait>> {
         if (!must_await(commit, mode)) return {};
+        if (commit::mutant(commit::Mutant::store_async_read_does_not_wait)) return {};
         return node::force_async(*this, commit, std::move(next));
     };
     return std::make_shared<services::AsyncScan>(begin_scan(tid, keys, options, false),
@@ -225,6 +231,7 @@ StoreCounters KeyValueStore::counters() {
 // Only a transaction that holds an exclusive lock can have read an early commit without a wait.
 Lsn KeyValueStore::last_undurable_read(const Tid& tid) {
     Lsn last;
+    if (commit::mutant(commit::Mutant::store_vote_does_not_wait)) return last;
     parts_->locks.for_each_held(tid, 0, [&](const LockView& lock) {
         if (lock.mode == LockMode::exclusive) last = std::max(last, rows_->last_undurable_in(lock));
     });

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "commit/mutant.hpp"
 #include "services/key_value/cursors.hpp"
 #include "services/key_value/row_record.hpp"
 
@@ -99,7 +100,8 @@ size_t RangeScan::step(std::optional<KeyRange>& range, PendingWrites* own, size_
             if (!entry) return range.reset();
             rows += entry->value ? 1 : 0;
             if (found != nullptr) {
-                last_early_commit_ = std::max(last_early_commit_, entry->early_commit);
+                if (entry->value || !commit::mutant(commit::Mutant::store_scan_ignores_erase))
+                    last_early_commit_ = std::max(last_early_commit_, entry->early_commit);
                 if (entry->value) found->emplace_back(entry->key, *entry->value);
                 bytes += entry->key.size() + entry->value.value_or("").size();
             }

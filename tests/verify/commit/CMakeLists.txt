@@ -6,8 +6,18 @@ target_link_libraries(store_simulation PRIVATE cinnabar::cluster cinnabar::servi
 cinnabar_test(cluster SOURCES scale_test.cpp simulation_test.cpp store_simulation_test.cpp
               LIBRARIES store_simulation cluster services TIMEOUT 600)
 if(NOT CINNABAR_SANITIZE)
+    # KeyValueStore and what it builds on, compiled again with its mutants.
+    get_target_property(store cinnabar_services SOURCES)
+    list(FILTER store INCLUDE REGEX "^(key_value|locks|state)/")
+    list(TRANSFORM store PREPEND ${cinnabar_SOURCE_DIR}/engine/services/)
+    add_library(store_mutants OBJECT ${store})
+    target_compile_definitions(store_mutants PRIVATE CINNABAR_COMMIT_MUTANTS)
+    target_include_directories(store_mutants PRIVATE ${cinnabar_SOURCE_DIR}/engine)
+    target_link_libraries(store_mutants PRIVATE cinnabar::node cinnabar_flags)
+    set_target_properties(store_mutants PROPERTIES EXPORT_COMPILE_COMMANDS OFF)
+
     cinnabar_test(cluster_mutants SOURCES mutant_test.cpp short_mutant_test.cpp
-                                          ../../commit/cluster.cpp
-                  LIBRARIES commit_mutants cluster TIMEOUT 300
+                                          store_mutant_test.cpp ../../commit/cluster.cpp
+                  LIBRARIES commit_mutants store_mutants store_simulation cluster TIMEOUT 300
                   FULL */written_off_and_lied_to Mutant.NamedEarly)
 endif()
