@@ -78,7 +78,8 @@ bool OwnerPath::reach_outcome(Branch& branch, bool commit, ShardLock& lock) cons
 bool OwnerPath::notify_early(Branch& branch, ShardLock& lock) const {
     const Lsn record = branch.path.commit_record.value();
     std::vector<Participation>& parts = branch.participations;
-    for (size_t i = 0; i < parts.size(); ++i) {
+    const size_t enlisted = parts.size();  // The list may move while the mutex is free.
+    for (size_t i = 0; i < enlisted; ++i) {
         const ServiceId service = parts[i].service;
         if (parts[i].path.vote != Vote::recoverable || !to_.participants.ends_early(service))
             continue;

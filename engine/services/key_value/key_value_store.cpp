@@ -219,7 +219,7 @@ Result<PendingWait> KeyValueStore::scan_async(const Tid& tid, const KeyRange& ke
 }
 
 Result<KeyValueStore::Snapshot> KeyValueStore::snapshot() {
-    return rows_->freeze().map([](auto&& frozen) { return Snapshot(std::move(frozen)); });
+    return rows_->freeze().map([](auto frozen) { return Snapshot(std::move(frozen)); });
 }
 
 StoreCounters KeyValueStore::counters() {

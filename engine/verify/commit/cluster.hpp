@@ -97,7 +97,7 @@ class Cluster {
     void hear(Member& member, const Tid& tid, Ending how);
     void hear_alarm(Member& member, const std::string& what);
     void operated(Member& member, const Tid& tid, Outcome outcome);
-    void finish(Member& owner, const Tid& tid, const End& end);
+    void finish(Member& member, const Tid& tid, const End& end);
     void take_over(Member& owner, const Tid& tid);
     Vote draw_vote(bool is_early);
     void may_fail_sync(Member& member);

@@ -68,8 +68,8 @@ INSTANTIATE_TEST_SUITE_P(KeyValue, EarlyRelease, testing::Values(log_test::kPage
 TEST_P(EarlyRelease, TheWritersOfOneKeyShareASync) {
     const int syncs_before = syncs_begun;
     KeyValueStore::Snapshot snapshot = must(store_->snapshot());
-    std::vector<Later<void>> commits;
-    for (int i = 0; i < 50; ++i) commits.push_back(begin_commit());
+    std::vector<Later<void>> commits(50);
+    for (Later<void>& committed : commits) committed = begin_commit();
     EXPECT_FALSE(commits.front().is_ready(kMoment));
     must(snapshot.renew());
     EXPECT_EQ(rows_of(snapshot), before_);

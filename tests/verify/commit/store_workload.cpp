@@ -202,7 +202,7 @@ StoreWorkload::Step StoreWorkload::draw_read(LockMode mode) {
 }
 
 // A long value is appended at once, and a short one with the commit record.
-StoreWorkload::Step StoreWorkload::draw_write(std::string key) {
+StoreWorkload::Step StoreWorkload::draw_write(const std::string& key) {
     Step step{.keys = key};
     if (world_.chance(0.3)) return step;
     step.value = std::to_string(++values_) + std::string(world_.chance(0.05) ? 5000 : 1, ' ');

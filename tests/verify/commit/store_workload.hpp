@@ -42,7 +42,7 @@ class StoreWorkload final : public Workload {
 
     Site& site_of(const Member& member);
     Step draw_read(LockMode mode);
-    Step draw_write(std::string key);
+    Step draw_write(const std::string& key);
     std::vector<Step> draw_steps(const Tid& tid);
     void go_on(const Running& script, bool has_succeeded);
     void write(const Running& script, const Step& step);
