@@ -1,5 +1,6 @@
 #include "services/key_value/committed_rows.hpp"
 
+#include <array>
 #include <utility>
 #include <vector>
 
@@ -53,11 +54,20 @@ void CommittedRows::apply_durable_commits() {
 
 void CommittedRows::apply_to_tree(std::span<const Fields> records) {
     changes_.store(changes_.load(std::memory_order_relaxed) + 1, std::memory_order_release);
-    for (const Fields& record : records) {
-        if (const auto value = value_in(record))
-            tree_.put(key_in(record), *value);
-        else if (!is_marker(record))
-            tree_.erase(key_in(record));
+    std::array<std::string_view, SnapshotTree::kPrefetchedPathsMax> keys;
+    while (!records.empty()) {
+        const std::span<const Fields> group = records.first(std::min(records.size(), keys.size()));
+        std::ranges::transform(group, keys.begin(), [](const Fields& record) {
+            return is_marker(record) ? std::string_view() : key_in(record);
+        });
+        tree_.prefetch_paths(std::span(keys).first(group.size()));
+        for (const Fields& record : group) {
+            if (const auto value = value_in(record))
+                tree_.put(key_in(record), *value);
+            else if (!is_marker(record))
+                tree_.erase(key_in(record));
+        }
+        records = records.subspan(group.size());
     }
 }
 

@@ -8,6 +8,7 @@
 #include <optional>
 #include <string_view>
 
+#include "base/check.hpp"
 #include "cinnabar/locks.hpp"
 #include "services/key_value/tree_node.hpp"
 
@@ -19,24 +20,43 @@ class TreeCursor {
 
     // It is null after the last row.
     const Row* row() const { return row_; }
-    void advance();
+    void advance() {
+        CNB_CHECK(row_ != nullptr);
+        index_ += step_;
+        index_ == stop_ ? enter_next_leaf() : fetch_row();
+    }
 
   private:
     // Each level multiplies the number of puts that it takes to add another.
     static constexpr uint32_t kDepthMax = 32;
+    static constexpr int kRowsPrefetched = 4;
     struct Level {
         const TreeNode* node;
-        uint32_t index;  // Before the first entry it wraps around, and is then too large as well.
+        int index;
     };
 
-    void descend_to(const TreeNode* node, uint32_t index);
-    // Goes on to the nearest row from an index that may be outside of its node.
-    void settle();
+    static bool has(const TreeNode& node, int index) {
+        return static_cast<uint32_t>(index) < node.size();
+    }
+    bool is_reverse() const { return step_ < 0; }
+    int first_in(const TreeNode& node) const;
+    const TreeNode& descend(const TreeNode& node, int index);
+    // Returns false if the leaf has no row of the range from this index on.
+    bool enter(const TreeNode& leaf, int index);
+    void enter_next_leaf();
+    void fetch_row() {
+        if (const int ahead = index_ + kRowsPrefetched * step_; has(*leaf_, ahead))
+            __builtin_prefetch(leaf_->row(static_cast<uint32_t>(ahead)));
+        row_ = leaf_->row(static_cast<uint32_t>(index_));
+    }
 
     const KeyRange& keys_;
-    const uint32_t step_;  // It is 1, or -1 modulo 2^32.
-    std::array<Level, kDepthMax> path_;
+    const int step_;                     // It is 1 or -1.
+    std::array<Level, kDepthMax> path_;  // It has the inner nodes above the leaf.
     uint32_t depth_ = 0;
+    const TreeNode* leaf_ = nullptr;
+    int index_ = 0;
+    int stop_ = 0;  // It is the first index outside of the range or of the leaf.
     const Row* row_ = nullptr;
 };
 

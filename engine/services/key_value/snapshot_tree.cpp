@@ -1,5 +1,6 @@
 #include "services/key_value/snapshot_tree.hpp"
 
+#include <array>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -12,6 +13,9 @@ namespace {
 
 // A merged node keeps some room, so that the next put does not split it again.
 constexpr uint32_t kMergedSizeMax = TreeNode::kWidth * 3 / 4;
+
+// A smaller tree is likely to be in the processor's cache.
+constexpr uint64_t kRowsInCacheMax = 8192;
 
 struct FreeBlock {
     void operator()(Block* block) const { ::operator delete(block); }
@@ -73,6 +77,20 @@ void SnapshotTree::check() const {
     if (root_ != nullptr) check_subtree(*root_, nullptr, nullptr, 0, totals);
     CNB_CHECK(totals.rows == rows_, {"found", totals.rows}, {"counted", rows_});
     CNB_CHECK(totals.bytes == bytes_, {"found", totals.bytes}, {"counted", bytes_});
+}
+
+// All paths are walked one level at a time.
+void SnapshotTree::prefetch_paths(std::span<const std::string_view> keys) const {
+    CNB_CHECK(keys.size() <= kPrefetchedPathsMax);
+    if (keys.size() < 2 || rows_ < kRowsInCacheMax) return;
+    std::array<const TreeNode*, kPrefetchedPathsMax> nodes{};
+    nodes.fill(root_);
+    while (!nodes[0]->is_leaf())
+        for (size_t i = 0; i < keys.size(); ++i) {
+            nodes[i] = nodes[i]->child(nodes[i]->child_for(keys[i]));
+            prefetch(nodes[i], sizeof(TreeNode));
+        }
+    for (size_t i = 0; i < keys.size(); ++i) nodes[i]->prefetch_row_of(keys[i]);
 }
 
 // Returns a node that may be changed. The caller owns the parent, which has the link.

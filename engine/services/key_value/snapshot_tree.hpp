@@ -9,6 +9,7 @@
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <string_view>
 
 #include "services/key_value/generations.hpp"
@@ -21,6 +22,7 @@ const Row* find_row(const TreeNode* root, std::string_view key);
 
 class SnapshotTree {
   public:
+    static constexpr size_t kPrefetchedPathsMax = 8;
     struct Version {
         explicit Version(SnapshotTree& tree) : root(tree.root_), pin(tree.generations_) {}
 
@@ -35,6 +37,8 @@ class SnapshotTree {
 
     // It is valid until the next change.
     const TreeNode* root() const { return root_; }
+    // Loads what changes of these keys will visit, so that their cache misses overlap.
+    void prefetch_paths(std::span<const std::string_view> keys) const;
     void put(std::string_view key, std::string_view value);
     void erase(std::string_view key);
 

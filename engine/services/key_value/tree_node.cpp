@@ -55,6 +55,20 @@ uint64_t TreeNode::head_of(std::string_view key) const {
     return __builtin_bswap64(word);
 }
 
+// Returns the index of the first head that is not smaller. Unlike a binary search, this has no
+// branch to mispredict, and its cache misses overlap.
+uint32_t TreeNode::first_with(uint64_t head) const {
+    uint32_t index = first_key();
+    for (uint32_t i = first_key(); i < size_; ++i) index += static_cast<uint32_t>(heads_[i] < head);
+    return index;
+}
+
+void TreeNode::prefetch_row_of(std::string_view key) const {
+    constexpr size_t kRowBytes = 192;  // Reading the row's length would cost the miss.
+    if (const uint32_t index = first_with(head_of(key)); index < size_)
+        prefetch(rows_[index], kRowBytes);
+}
+
 TreeNode::Place TreeNode::search(std::string_view key) const {
     uint32_t index = first_key();
     if (prefix_bytes_ != 0 && index < size_) {
@@ -63,10 +77,7 @@ TreeNode::Place TreeNode::search(std::string_view key) const {
             return {order < 0 ? index : size_, false};
     }
     const uint64_t head = head_of(key);
-    // This binary search has no branch that depends on the keys.
-    for (uint32_t left = size_ - index; left > 0; left /= 2)
-        index += heads_[index + left / 2] < head ? left - left / 2 : 0;
-    for (; index < size_ && heads_[index] == head; ++index)
+    for (index = first_with(head); index < size_ && heads_[index] == head; ++index)
         if (const int order = rows_[index]->key().compare(key); order >= 0)
             return {index, order == 0};
     return {index, false};

@@ -10,6 +10,13 @@
 
 namespace cinnabar::services {
 
+// It may reach beyond the block, which is harmless.
+inline void prefetch(const Block* block, size_t bytes) {
+    constexpr size_t kLineBytes = 64;
+    for (size_t at = 0; at < bytes; at += kLineBytes)
+        __builtin_prefetch(reinterpret_cast<const char*>(block) + at);
+}
+
 // The bytes of its key and its value follow it.
 class Row : public Block {
   public:
@@ -50,6 +57,7 @@ class TreeNode : public Block {
 
     Place search(std::string_view key) const;
     uint32_t child_for(std::string_view key) const;
+    void prefetch_row_of(std::string_view key) const;
 
     void insert(uint32_t index, Row* row, TreeNode* child);
     // The new row has the key of the old one.
@@ -72,6 +80,7 @@ class TreeNode : public Block {
     TreeNode* const* children() const { return reinterpret_cast<TreeNode* const*>(this + 1); }
     uint32_t first_key() const { return is_leaf_ ? 0 : 1; }
     uint64_t head_of(std::string_view key) const;
+    uint32_t first_with(uint64_t head) const;
     void compute_heads();
     void move_entries(const TreeNode& from, uint32_t begin, uint32_t end, uint32_t to);
 
