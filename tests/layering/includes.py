@@ -35,7 +35,7 @@ ROOMS_OF_USER = {
 EXCEPTIONS = (
     ("bindings/c/grpc_loader.cpp", "ipc/grpc_module.hpp", "it loads the module that has gRPC"),
     ("bindings/c/node.cpp", "node/operator/metric_families.hpp", "only C has metrics as text"),
-    ("bindings/c/state.cpp", "node/manager.hpp", "it posts a completion to the node"),
+    ("bindings/c/locking_calls.hpp", "node/manager.hpp", "it posts a completion to the node"),
     ("bindings/python/native/rpc.cpp", "locks/blocked_workers.hpp", "it sees Python's queues"),
     ("tools/cli/cinnabar/folder_copy.hpp", "services/files/inode.hpp", "it copies metadata"),
     ("tools/cli/cinnabar/output.cpp", "pool/pmemobj/probe.hpp", "it warns of volatile memory"),
