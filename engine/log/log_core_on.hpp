@@ -46,6 +46,7 @@ class LogCoreOn final : public LogCore {
             options.file_writes = pages_.file_writes();
         } else {
             options.prefault = std::bind_front(&log::PagePreparer::prefault, &pages_);
+            options.populate = std::bind_front(&log::PagePreparer::populate, &pages_);
         }
         if constexpr (requires { medium_.sync_beside(mirror_syncer_); })
             if (pages_.is_for_two_disks()) medium_.sync_beside(mirror_syncer_);

@@ -2,6 +2,7 @@
 // sleeps only arrange the interesting order; the test must end in any other order too.
 #include <semaphore.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 
 #include <csignal>
 #include <thread>
@@ -29,6 +30,22 @@ struct Gate {
 
 class StalledWriter : public LogTest {
   protected:
+    void SetUp() override {
+        LogTest::SetUp();
+        source = static_cast<std::byte*>(
+            ::mmap(nullptr, 2 * kPageSize, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0));
+        struct sigaction fault = {};
+        fault.sa_sigaction = on_fault;
+        fault.sa_flags = SA_SIGINFO;
+        ::sigaction(SIGSEGV, &fault, &usual_fault_);
+    }
+    void TearDown() override {
+        ::sigaction(SIGSEGV, &usual_fault_, nullptr);
+        ::munmap(source, 2 * kPageSize);
+        LogTest::TearDown();
+    }
+
+    struct sigaction usual_fault_ = {};
     static inline Gate writer_gate, deputy_gate;
     static inline std::byte* source = nullptr;
     static inline const size_t kPageSize = static_cast<size_t>(::sysconf(_SC_PAGESIZE));
@@ -66,12 +83,6 @@ TEST_P(StalledWriter, ALateDeputyStillLeadsThoseThatRelyOnIt) {
 #if defined(__SANITIZE_THREAD__)
     GTEST_SKIP() << "ThreadSanitizer delays the signal that stops the deputy";
 #endif
-    source = static_cast<std::byte*>(
-        ::mmap(nullptr, 2 * kPageSize, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0));
-    struct sigaction fault = {}, before = {};
-    fault.sa_sigaction = on_fault;
-    fault.sa_flags = SA_SIGINFO;
-    ::sigaction(SIGSEGV, &fault, &before);
     const auto usual = std::signal(SIGUSR1, [](int) { deputy_gate.stop(); });
     create(kMegabyte, 16 * kMegabyte);
     Log log = open();
@@ -97,8 +108,40 @@ TEST_P(StalledWriter, ALateDeputyStillLeadsThoseThatRelyOnIt) {
     EXPECT_EQ(read_all(stream).size(), 5U);
 
     (void)std::signal(SIGUSR1, usual);
-    ::sigaction(SIGSEGV, &before, nullptr);
-    ::munmap(source, 2 * kPageSize);
+}
+
+using StalledWriterInMemory = StalledWriter;
+INSTANTIATE_TEST_SUITE_P(Log, StalledWriterInMemory, ::testing::Values(kCacheLine), medium_name);
+
+long page_faults_of_this_thread() {
+    rusage usage = {};
+    ::getrusage(RUSAGE_THREAD, &usage);
+    return usage.ru_minflt;
+}
+
+TEST_P(StalledWriterInMemory, AWaitingWriterTakesTheFaultsOfTheNextPages) {
+#if defined(__SANITIZE_THREAD__) || defined(__SANITIZE_ADDRESS__)
+    GTEST_SKIP() << "a sanitizer's shadow memory has page faults of its own";
+#endif
+    create(kMegabyte, 16 * kMegabyte);
+    OpenOptions without_spares = options();
+    without_spares.spare_segments = 0;  // Those would be prefaulted.
+    Log log = must(Log::open(path_, without_spares));
+    Stream stream = must(log.add_stream("s", Writers::many));
+    const auto record = pattern(0, 4000);
+    const auto faults_of_appends = [&] {
+        const long before = page_faults_of_this_thread();
+        for (int i = 0; i < 24; ++i) must(stream.append(record));
+        return page_faults_of_this_thread() - before;
+    };
+    const long alone = faults_of_appends();
+    if (alone < 16) GTEST_SKIP() << "this kernel maps several pages with one fault";
+
+    std::jthread stalled = stall_a_lazy_append(stream);
+    std::jthread waiting = force_behind_it(stream);
+    ::sem_post(&writer_gate.opened);
+    for (std::jthread* thread : {&stalled, &waiting}) thread->join();
+    EXPECT_LT(faults_of_appends(), alone / 4);
 }
 
 }  // namespace

@@ -57,6 +57,11 @@ void PagePreparer::prefault(std::byte* from, size_t length) const {
     if (std::byte* const other = in_mirror(from)) os::prefault(other, length);
 }
 
+void PagePreparer::populate(const std::byte* from, size_t length) const {
+    os::make_writable(from, length);
+    if (const std::byte* const other = in_mirror(from)) os::make_writable(other, length);
+}
+
 void PagePreparer::grow(const pool::Grown& grown) {
     if (cache_) cache_->grow({grown.space->base, grown.file_bytes});
     if (mirror_cache_) mirror_cache_->grow({grown.space->mirror, grown.file_bytes});

@@ -29,6 +29,8 @@ class PagePreparer {
     Result<void> prepare_headers(const std::byte* segment) const;
     void write_back(const std::byte* from, size_t length) const;
     void prefault(std::byte* from, size_t length) const;
+    // Maps the pages for writing, and touches none. Other threads may be storing to them.
+    void populate(const std::byte* from, size_t length) const;
     void grow(const pool::Grown& grown);
 
   private:

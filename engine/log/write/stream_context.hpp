@@ -19,6 +19,8 @@ struct WriteOptions {
     std::function<void(const std::byte*, size_t, medium::Writes)> prepare_pages;
     // As PageCache::write_back. May be empty.
     std::function<void(const std::byte*, size_t)> write_back;
+    // As PagePreparer::populate. It is empty on a disk.
+    std::function<void(const std::byte*, size_t)> populate;
     medium::FileWrites* file_writes = nullptr;  // It is null unless a file is on a disk.
     // Has the forcer run a round. Errors: as Forcer::wake.
     std::function<Result<void>()> wake_forcer;

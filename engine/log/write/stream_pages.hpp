@@ -1,7 +1,9 @@
-// Looks after the cached pages of one stream on a disk. It changes no byte, and any thread may call
-// it.
+// Looks after the pages of one stream. It changes no byte, and any thread may call it.
 //
-// The pages after the tail are prepared for small forces (medium/page_cache.hpp).
+// In memory, a page fault within an append holds up all later writers. A writer that has to wait
+// therefore takes the faults of the next pages, while its own frame holds up no other.
+//
+// On a disk, the pages after the tail are prepared for small forces (medium/page_cache.hpp).
 //
 // The pages before the tail are written behind. All streams of a pool share its syncs, so a sync
 // that had to write a long backlog would hold up the forces of the others. So a backlog is
@@ -63,6 +65,19 @@ class StreamPages {
                 needs_read ? medium::Writes::partial_pages : medium::Writes::whole_pages);
     }
 
+    // The caller's frames end at `lsn`, and it is about to wait for an earlier writer.
+    [[gnu::noinline]] void populate_after(uint64_t lsn) {
+        constexpr uint64_t kStepBytes = uint64_t{128} << 10;
+        uint64_t populated = populated_to_.load(std::memory_order_relaxed);
+        const uint64_t base_lsn = lsn / stream_.span * stream_.span;
+        const uint64_t from = std::max(lsn, populated);
+        const uint64_t end = std::min(from + kStepBytes, base_lsn + stream_.span);
+        if (!stream_.options.populate || from >= std::min(lsn + kStepBytes, end)) return;
+        const std::byte* const base = ring_.base_if_live(base_lsn);
+        if (base != nullptr && populated_to_.compare_exchange_strong(populated, end))
+            stream_.options.populate(base + format::kFramesOffset + (from - base_lsn), end - from);
+    }
+
     // The range has been stored, and is not durable. A run passes its segments, because the ring
     // does not list them yet.
     [[gnu::noinline]] void write_behind(format::LsnRange stored,
@@ -104,6 +119,7 @@ class StreamPages {
     std::atomic<uint64_t> whole_pages_to_{0};
     std::atomic<uint64_t> last_large_write_{0};  // Its LSN, which is never 0.
     std::atomic<uint64_t> written_to_{0};
+    std::atomic<uint64_t> populated_to_{0};
 };
 
 }  // namespace cinnabar::log
