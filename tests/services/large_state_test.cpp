@@ -1,4 +1,6 @@
 // A LoggedState with large transactions, deferred records, and checkpoints beside its commits.
+#include <sys/resource.h>
+
 #include <random>
 #include "cinnabar/key_value_store.hpp"
 #include "cinnabar/retry.hpp"
@@ -13,6 +15,7 @@ namespace {
 class HeldStore final : public Store {
   public:
     using LoggedState::look_up;
+    using LoggedState::would_await_space;
     using Store::Store;
 
     std::promise<void> is_saving, may_save;
@@ -230,6 +233,27 @@ TEST_P(LargeState, TransactionsCommitWhileTheNodeSavesASnapshot) {
     Store store("store");
     const auto node = open_node({&store}, pool);
     EXPECT_EQ(store.data, expected);
+}
+
+// The writers' share of this pool is 1 MiB. A writer that is paced sleeps before each write.
+TEST_P(LargeState, WritersUseHalfOfTheirShareOfThePoolWithoutSleeping) {
+    const auto sleeps = [] {
+        rusage usage = {};
+        ::getrusage(RUSAGE_THREAD, &usage);
+        return usage.ru_nvcsw;
+    };
+    HeldStore store("store");
+    const auto node = open_node({&store}, make_pool(1));
+    const auto sleeps_of_commits = [&](int commits) {
+        const long before = sleeps();
+        for (int i = 0; i < commits; ++i) put_and_commit(*node, store, "k", std::string(3000, 'x'));
+        return sleeps() - before;
+    };
+    while (!store.would_await_space()) sleeps_of_commits(1);
+    store.is_saving.get_future().wait();
+    const long at_first = sleeps_of_commits(100);
+    store.may_save.set_value();
+    EXPECT_LT(at_first, 50);
 }
 
 // The writers log many times the pool's size, and each checkpoint runs beside them.

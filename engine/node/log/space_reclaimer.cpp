@@ -11,7 +11,7 @@ namespace {
 
 using Seconds = std::chrono::duration<double>;
 
-// Writers may have used half of their budget after this time.
+// Writers may have used half of the paced part of their budget after this time.
 constexpr Seconds kHalfBudgetTime{1};
 
 }  // namespace
@@ -51,8 +51,9 @@ Result<void> SpaceReclaimer::await_run() {
     return done;
 }
 
-// The length of a run is not known, so writers may have used t / (t + kHalfBudgetTime) of the
-// budget after the time t. Returns false if the caller must wait for the whole run, or make it.
+// Half of the budget is free, so that a short run delays no writer. The length of a run is not
+// known, so writers may have used t / (t + kHalfBudgetTime) of the other half after the time t.
+// Returns false if the caller must wait for the whole run, or make it.
 bool SpaceReclaimer::pace(uint64_t bytes, const NodeLog& log) {
     using Clock = std::chrono::steady_clock;
     for (std::unique_lock lock(budget_mutex_); is_due_;) {
@@ -64,7 +65,8 @@ bool SpaceReclaimer::pace(uint64_t bytes, const NodeLog& log) {
         const auto elapsed = Clock::now() - budget_->since;
         // The node's threads may all be blocked.
         if (used >= budget_->bytes || (!is_running_ && elapsed > kHalfBudgetTime)) return false;
-        const auto due_after = kHalfBudgetTime * used / (budget_->bytes - used);
+        const uint64_t paced = used - std::min(used, budget_->bytes / 2);
+        const auto due_after = kHalfBudgetTime * paced / (budget_->bytes - used);
         if (elapsed >= due_after) break;
         ++waiting_writers_;
         run_has_ended_.wait_for(lock, std::min<Seconds>(due_after - elapsed, kHalfBudgetTime));
