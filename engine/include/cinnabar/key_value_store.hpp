@@ -68,7 +68,8 @@ class KeyValueStore final : public LoggedState {
 
     // The rows of this store at one moment. It has every commit that had returned at this node, and
     // nothing that is not durable. Another store, or this node's part of a commit that has returned
-    // at another node, may be at another moment. A transaction must not base a write on a snapshot.
+    // at another node, may be at another moment. A commit that a restart has left in doubt is
+    // missing until its outcome arrives. A transaction must not base a write on a snapshot.
     //
     // Its reads take no lock and cannot fail, and any number of threads may read at once. A copy
     // shares the rows. It may outlive the store, and keeps at most one copy of the rows in memory.
