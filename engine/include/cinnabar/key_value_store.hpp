@@ -128,8 +128,9 @@ class KeyValueStore final : public LoggedState {
     Result<PendingWait> scan_async(const Tid& tid, const KeyRange& keys, const ScanOptions& options,
                                    std::function<void(Result<Rows>)> done);
 
-    // It waits for no lock and no sync, and takes constant time. After the node has closed, it
-    // returns the last rows. Errors: failed (no node has opened the store; as above); forked.
+    // It takes constant time, and waits for no lock and no sync, but for a commit that is being
+    // applied. After the node has closed, it returns the last rows.
+    // Errors: failed (no node has opened the store; as above); forked.
     Result<Snapshot> snapshot();
     // They are zero before a node has opened the store, and in a forked child.
     StoreCounters counters();

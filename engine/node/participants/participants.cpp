@@ -215,6 +215,10 @@ bool Participants::ends_early(ServiceId id) const {
     return Access::store_hooks(at(id)) != nullptr;
 }
 
+bool Participants::accepts_early_end(const Tid& tid, ServiceId id) const {
+    return Access::store_hooks(at(id))->accepts_early_end(tid);
+}
+
 void Participants::notify_early(const Tid& tid, ServiceId id, Lsn commit) const {
     try {
         Access::store_hooks(at(id))->end_early(tid, commit);

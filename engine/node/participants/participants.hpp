@@ -70,6 +70,7 @@ class Participants {
     void notify(const Actions::Notify& notification) const;
     // The same before the commit record is durable, for a participant that ends early.
     bool ends_early(ServiceId id) const;
+    bool accepts_early_end(const Tid& tid, ServiceId id) const;
     void notify_early(const Tid& tid, ServiceId id, Lsn commit) const;
     // These call the StoreHooks of every KeyValueStore. The first follows recovery.
     void attach_stores();

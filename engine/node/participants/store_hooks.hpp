@@ -18,6 +18,8 @@ class StoreHooks {
 
     // The store has recovered from this log. The call is repeated with null before the log closes.
     virtual void attach(const Stream* log) = 0;
+    // The transaction has voted. After false, it ends as at any participant.
+    virtual bool accepts_early_end(const Tid& tid) = 0;
     // It replaces Service::end for a commit of this node alone on a disk. The transaction can no
     // longer abort, but a crash loses it until the record is durable. Service::end may still
     // follow after that, and must then change nothing.

@@ -83,6 +83,11 @@ bool OwnerPath::notify_early(Branch& branch, ShardLock& lock) const {
         const ServiceId service = parts[i].service;
         if (parts[i].path.vote != Vote::recoverable || !to_.participants.ends_early(service))
             continue;
+        lock.unlock();
+        const bool accepts = to_.participants.accepts_early_end(branch.tid, service);
+        lock.lock();
+        if (!branch.is_short()) return false;
+        if (!accepts) continue;
         parts[i].is_notified = !commit::mutant(commit::Mutant::store_not_notified);
         lock.unlock();
         to_.participants.notify_early(branch.tid, service, record);

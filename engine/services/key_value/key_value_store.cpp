@@ -47,6 +47,14 @@ class KeyValueStore::Hooks final : public node::StoreHooks {
 
   private:
     void attach(const Stream* log) override { store_.rows_->attach(log); }
+    // Some later call moves an early commit into the tree, and must not take long for that.
+    bool accepts_early_end(const Tid& tid) override {
+        constexpr size_t kWritesMax = 256;
+        auto& shard = store_.parts_->pending.of(tid);
+        const std::lock_guard lock(shard.mutex);
+        const services::PendingWrites* const own = shard.states.find(tid);
+        return own == nullptr || own->records().size() <= kWritesMax;
+    }
     void end_early(const Tid& tid, Lsn commit) override {
         store_.finish(tid, Ending::committed, commit);
     }

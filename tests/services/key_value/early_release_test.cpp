@@ -190,6 +190,17 @@ TEST_P(EarlyRelease, ACheckpointHasTheCommitsThatItDoesNotListAsOpen) {
     EXPECT_EQ(recovered(as_killed()), (Rows{{"hot", "2"}, {"quiet", "old"}}));
 }
 
+TEST_P(EarlyRelease, ALargeCommitKeepsItsLocksAndLeavesNoWorkToLaterCalls) {
+    Transaction large = node_->begin();
+    for (int i = 0; i < 257; ++i) must(store_->put(large.tid(), std::to_string(i), "new"));
+    Later<void> committed;
+    must(large.commit_async(committed.done()));
+    EXPECT_TRUE(is_locked("256"));
+    resume();
+    must(committed.get());
+    EXPECT_EQ(must(store_->snapshot()).get("256"), "new");
+}
+
 TEST_P(EarlyRelease, AnotherParticipantKeepsItsLocksUntilTheSync) {
     resume();
     node_.reset();
