@@ -11,19 +11,20 @@
 namespace cinnabar::services_test {
 namespace {
 
-// Its first snapshot in a thread of the node waits for the test before it emits anything.
+// One snapshot in a thread of the node waits for the test before it emits anything.
 class HeldStore final : public Store {
   public:
+    using LoggedState::await_space;
     using LoggedState::look_up;
     using LoggedState::would_await_space;
     using Store::Store;
 
     std::promise<void> is_saving, may_save;
+    std::atomic<bool> holds_next = true;
 
   private:
     CheckpointSnapshot snapshot_for_checkpoint() override {
-        if (std::this_thread::get_id() == test_thread_ || std::exchange(has_waited_, true))
-            return {};
+        if (std::this_thread::get_id() == test_thread_ || !holds_next.exchange(false)) return {};
         return [this, frozen = data](const Emit& emit) {
             is_saving.set_value();
             EXPECT_EQ(may_save.get_future().wait_for(std::chrono::seconds(60)),
@@ -33,7 +34,6 @@ class HeldStore final : public Store {
     }
 
     const std::thread::id test_thread_ = std::this_thread::get_id();
-    bool has_waited_ = false;
 };
 
 using LargeState = node_test::NodeTest;
@@ -236,24 +236,31 @@ TEST_P(LargeState, TransactionsCommitWhileTheNodeSavesASnapshot) {
 }
 
 // The writers' share of this pool is 1 MiB. A writer that is paced sleeps before each write.
-TEST_P(LargeState, WritersUseHalfOfTheirShareOfThePoolWithoutSleeping) {
+TEST_P(LargeState, AfterAShortCheckpointWritersUseHalfOfTheirShareWithoutSleeping) {
     const auto sleeps = [] {
         rusage usage = {};
         ::getrusage(RUSAGE_THREAD, &usage);
         return usage.ru_nvcsw;
     };
-    HeldStore store("store");
-    const auto node = open_node({&store}, make_pool(1));
-    const auto sleeps_of_commits = [&](int commits) {
+    const auto sleeps_beside_second_checkpoint = [&](int pool) {
+        HeldStore store("store");
+        store.holds_next = false;
+        const auto node = open_node({&store}, make_pool(pool));
+        const auto commit = [&] { put_and_commit(*node, store, "k", std::string(3000, 'x')); };
+        while (!store.would_await_space()) commit();
+        must(store.await_space());
+        store.holds_next = true;
+        while (!store.would_await_space()) commit();
+        const bool is_held = store.is_saving.get_future().wait_for(std::chrono::seconds(1)) ==
+                             std::future_status::ready;
         const long before = sleeps();
-        for (int i = 0; i < commits; ++i) put_and_commit(*node, store, "k", std::string(3000, 'x'));
-        return sleeps() - before;
+        for (int i = 0; i < 100; ++i) commit();
+        const long after = sleeps();
+        store.may_save.set_value();
+        return is_held ? after - before : 100;
     };
-    while (!store.would_await_space()) sleeps_of_commits(1);
-    store.is_saving.get_future().wait();
-    const long at_first = sleeps_of_commits(100);
-    store.may_save.set_value();
-    EXPECT_LT(at_first, 50);
+    // A busy machine can make the first checkpoint long.
+    for (int pool = 1; sleeps_beside_second_checkpoint(pool) >= 50; ++pool) ASSERT_LT(pool, 8);
 }
 
 // The writers log many times the pool's size, and each checkpoint runs beside them.

@@ -13,6 +13,7 @@ using Seconds = std::chrono::duration<double>;
 
 // Writers may have used half of the paced part of their budget after this time.
 constexpr Seconds kHalfBudgetTime{1};
+constexpr Seconds kShortRun{0.1};
 
 }  // namespace
 
@@ -33,7 +34,11 @@ Result<void> SpaceReclaimer::run_if_due() {
     if (!is_due_ && !is_pinned_) return {};
     std::lock_guard lock(mutex_);
     is_running_ = true;
-    if ((is_due_ || is_pinned_) && reclaim_) result_ = reclaim_();
+    if ((is_due_ || is_pinned_) && reclaim_) {
+        const auto began = std::chrono::steady_clock::now();
+        result_ = reclaim_();
+        was_short_ = std::chrono::steady_clock::now() - began < kShortRun;
+    }
     is_running_ = false;
     is_pinned_ = !result_ && result_.error().code == Errc::pinned;
     measure_space();
@@ -51,8 +56,9 @@ Result<void> SpaceReclaimer::await_run() {
     return done;
 }
 
-// Half of the budget is free, so that a short run delays no writer. The length of a run is not
-// known, so writers may have used t / (t + kHalfBudgetTime) of the other half after the time t.
+// The length of a run is not known, so writers may have used t / (t + kHalfBudgetTime) of the
+// budget after the time t. After a short run, half of it is free, so that another short run delays
+// no writer. In a long one that would double each wait.
 // Returns false if the caller must wait for the whole run, or make it.
 bool SpaceReclaimer::pace(uint64_t bytes, const NodeLog& log) {
     using Clock = std::chrono::steady_clock;
@@ -65,7 +71,7 @@ bool SpaceReclaimer::pace(uint64_t bytes, const NodeLog& log) {
         const auto elapsed = Clock::now() - budget_->since;
         // The node's threads may all be blocked.
         if (used >= budget_->bytes || (!is_running_ && elapsed > kHalfBudgetTime)) return false;
-        const uint64_t paced = used - std::min(used, budget_->bytes / 2);
+        const uint64_t paced = used - std::min(used, was_short_ ? budget_->bytes / 2 : 0);
         const auto due_after = kHalfBudgetTime * paced / (budget_->bytes - used);
         if (elapsed >= due_after) break;
         ++waiting_writers_;

@@ -66,6 +66,7 @@ class SpaceReclaimer {
     std::atomic<uint32_t> waiting_writers_ = 0;
     std::atomic<bool> is_due_ = false, is_pinned_ = false, is_running_ = false;
     std::atomic<bool> is_nearly_full_ = false, has_slack_ = false;
+    std::atomic<bool> was_short_ = false;  // This is about the last run.
     std::mutex mutex_;  // It is held during a run, and guards the next three members.
     Reclaim reclaim_;
     const Log* log_ = nullptr;
