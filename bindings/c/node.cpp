@@ -1,5 +1,6 @@
 // Nodes and their transactions.
 #include "arguments.hpp"
+#include "base/memory_shortage.hpp"
 #include "cinnabar/retry.hpp"
 #include "log.hpp"
 #include "node/operator/metric_families.hpp"
@@ -12,6 +13,22 @@ namespace {
 
 constexpr Kind kTransaction{"transaction", Threads::one_at_a_time};
 using HeldTransaction = Held<Transaction, kTransaction>;
+
+constexpr Kind kAttempt{"attempt"};
+
+// One attempt of cnb_run_transaction_async.
+struct HeldAttempt final : Object {
+    static constexpr const Kind& kKind = kAttempt;
+    using Finish = std::function<void(Result<void>)>;
+
+    explicit HeldAttempt(Finish given) : finish(std::move(given)) {}
+    void cut_short() override {
+        const OnMemoryShortage awaits_memory(OnMemoryShortage::wait);
+        finish(fail(errc_of(CNB_E_CLOSED), "the node is closed"));
+    }
+
+    const Finish finish;
+};
 
 void take_node_options(NodeOptions& options, const cnb_node_options& stated) {
     options.restored = stated.restored != 0;
@@ -35,6 +52,12 @@ std::optional<std::chrono::milliseconds> deadline_from(uint32_t deadline_ms) {
     std::optional<std::chrono::milliseconds> deadline;
     take(deadline, deadline_ms);
     return deadline;
+}
+
+std::chrono::milliseconds patience_from(uint32_t patience_ms) {
+    std::chrono::milliseconds patience = std::chrono::minutes(1);
+    take(patience, patience_ms);
+    return patience;
 }
 
 }  // namespace
@@ -187,11 +210,44 @@ int32_t cnb_run_transaction(cnb_node* node, uint32_t patience_ms,
     const int32_t result = guarded([&] {
         const Pin<HeldNode> held(node);
         given(body, "body");
-        std::chrono::milliseconds patience = std::chrono::minutes(1);
-        take(patience, patience_ms);
-        must(run_transaction(*held->value, attempt, patience));
+        must(run_transaction(*held->value, attempt, patience_from(patience_ms)));
     });
     return of_body < 0 ? of_body : result;
+}
+
+int32_t cnb_run_transaction_async(cnb_node* node, uint32_t patience_ms,
+                                  void (*body)(void* context, cnb_tid tid, cnb_attempt* attempt),
+                                  cnb_completion done, void* context) {
+    // An Error that this throws, as for a node that is closing, fails the attempt.
+    const auto begin_attempt = [=](const Tid& tid, HeldAttempt::Finish finish) {
+        cnb_attempt* attempt = nullptr;
+        {
+            const Pin<HeldNode> parent(node);
+            make_handle<HeldAttempt>(attempt, node, std::move(finish));
+        }
+        const InCallback inside(InCallback::a_node);
+        body(context, tid_for_c(tid), attempt);
+    };
+    return guarded([&] {
+        const Pin<HeldNode> held(node);
+        given(body, "body");
+        must(held->waits.start(given(done, "done"), context, [&](const auto& report) {
+            return run_transaction_async(*held->value, begin_attempt, report,
+                                         patience_from(patience_ms));
+        }));
+    });
+}
+
+int32_t cnb_attempt_finish(cnb_attempt* attempt, int32_t result, const char* message) {
+    return guarded([&] {
+        Result<void> of_body;
+        if (result < 0)
+            of_body = fail(errc_of(result), message != nullptr ? message
+                                                               : "the body of a transaction gave " +
+                                                                     std::to_string(result));
+        Pin<HeldAttempt>(attempt)->finish(std::move(of_body));  // The pin keeps the node open.
+        retire(attempt);
+    });
 }
 
 int32_t cnb_transaction_retry(cnb_node* node, cnb_transaction* failed, uint32_t deadline_ms,

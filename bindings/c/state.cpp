@@ -142,6 +142,7 @@ class State final : public LoggedState, public ServiceMember {
         given(options.save, "save");
     }
     using LoggedState::look_up;
+    using LoggedState::look_up_async;
     using LoggedState::read;
     using LoggedState::write;
     using LoggedState::write_async;
@@ -280,6 +281,33 @@ int32_t cnb_state_look_up(cnb_participant* state, cnb_tid tid, const cnb_keys* k
         };
         must(held->look_up(id, range, show, lock_mode_from(mode)));
         if (needs_cache) held->own_records.add(held.node(), id);
+    });
+}
+
+int32_t cnb_state_look_up_async(cnb_participant* state, cnb_tid tid, const cnb_keys* keys,
+                                uint32_t mode, Look look, cnb_completion done, void* context) {
+    return guarded([&] {
+        const InNode<State> held(state);
+        given(look, "look");
+        const Tid id = tid_from(tid);
+        const KeyRange range = keys_from(keys);
+        const LockMode how = lock_mode_from(mode);
+        // The node and its participants exist until the completion has returned.
+        OwnRecordCache& cache = held->own_records;
+        const auto needs_cache = std::make_shared<bool>(false);
+        const auto show = [=, &cache](std::span<const Fields* const> records) {
+            *needs_cache = cache.show(id, &range, records, look, context);
+        };
+        start_wait(held, done, context, [&](const auto& report) {
+            const auto cache_and_report = [=, &cache, &node = held.node()](Result<void> result) {
+                if (*needs_cache) {
+                    const OnMemoryShortage awaits_memory(OnMemoryShortage::wait);
+                    cache.add(node, id);
+                }
+                report(std::move(result));
+            };
+            return held->look_up_async(id, range, show, how, cache_and_report);
+        });
     });
 }
 

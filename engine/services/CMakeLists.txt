@@ -1,7 +1,7 @@
-# Ready-made participants. Of the node, they use the public headers, loop_relief.hpp and
-# store_hooks.hpp. The store's mutants are in commit/mutant.hpp.
+# Ready-made participants. Of the node, they use the public headers, loop_relief.hpp,
+# store_hooks.hpp and waits_of_node.hpp. The store's mutants are in commit/mutant.hpp.
 cinnabar_room(services
-    SOURCES retry.cpp
+    SOURCES retry.cpp async_retry.cpp
             locks/locks.cpp locks/lock_manager.cpp
             state/logged_state.cpp state/pending_writes.cpp state/space_queue.cpp
             state/state_format.cpp

@@ -12,23 +12,32 @@ constexpr std::chrono::milliseconds kWaitWithLocks{100};
 
 }  // namespace
 
+RetrySchedule::RetrySchedule(std::chrono::milliseconds patience)
+    : start_(std::chrono::steady_clock::now()), patience_(patience), pause_bound_(kFirstBackoff) {}
+
+std::optional<std::chrono::microseconds> RetrySchedule::pause_after(const Error& error,
+                                                                    const Tid& failed) {
+    if (error.code != Errc::aborted || !can_retry_help(error)) return {};
+    const auto elapsed = std::chrono::steady_clock::now() - start_;
+    if (std::chrono::floor<std::chrono::milliseconds>(elapsed) >= patience_) return {};
+    // The low bits of a hash would repeat for consecutive Tids.
+    const auto random = static_cast<int64_t>(std::hash<Tid>()(failed) >> 32);
+    const std::chrono::microseconds pause(random % pause_bound_.count());
+    pause_bound_ = std::min(2 * pause_bound_, kLastBackoff);
+    return pause;
+}
+
 Result<void> run_transaction(Node& node, const TransactionBody& body,
                              std::chrono::milliseconds patience) {
-    using std::chrono::steady_clock;
-    const auto start = steady_clock::now();
-    Transaction transaction = node.begin();
-    for (auto backoff = kFirstBackoff;; backoff = std::min(2 * backoff, kLastBackoff)) {
+    RetrySchedule schedule(patience);
+    for (Transaction transaction = node.begin();; transaction = node.retry(transaction)) {
         const Attachment attached(transaction.tid());
         Result<void> done = body(transaction.tid()).and_then([&] { return transaction.commit(); });
-        if (done || done.error().code != Errc::aborted || !can_retry_help(done.error()))
-            return done;
+        const auto pause =
+            done ? std::nullopt : schedule.pause_after(done.error(), transaction.tid());
+        if (!pause) return done;
         transaction.abort();
-        const auto elapsed = steady_clock::now() - start;
-        if (std::chrono::floor<std::chrono::milliseconds>(elapsed) >= patience) return done;
-        // The low bits of a hash would repeat for consecutive Tids.
-        const auto random = static_cast<int64_t>(std::hash<Tid>()(transaction.tid()) >> 32);
-        std::this_thread::sleep_for(std::chrono::microseconds(random % backoff.count()));
-        transaction = node.retry(transaction);
+        std::this_thread::sleep_for(*pause);
     }
 }
 

@@ -1,7 +1,7 @@
 # The ready-made participants.
 cinnabar_test(services SOURCES locks_test.cpp logged_state_test.cpp files_test.cpp memory_test.cpp
               heap_test.cpp region_growth_test.cpp golden_test.cpp serialisable_test.cpp
-              large_state_test.cpp async_locks_test.cpp
+              large_state_test.cpp async_locks_test.cpp async_retry_test.cpp
               LIBRARIES services UNOPTIMISED TIMEOUT 1200 FULL "*Mutant.*")
 target_link_options(test_services PRIVATE LINKER:--wrap=fsync,--wrap=renameat
                     LINKER:--wrap=fdatasync,--wrap=posix_fallocate)

@@ -530,14 +530,21 @@ int32_t cnb_state_write_async(cnb_participant* state, cnb_tid tid, const cnb_key
 // Adds a record to the checkpoint. If the log refuses it, the checkpoint fails after `save`.
 int32_t cnb_snapshot_add(cnb_snapshot* snapshot, const cnb_bytes* fields, size_t count);
 
-// The next three functions exist since ABI version 6. A `mode` of CNB_LOCK_EXCLUSIVE announces that
-// the transaction will write the keys, so that two such transactions queue instead of deadlocking.
+// The next functions exist since ABI version 6. A `mode` of CNB_LOCK_EXCLUSIVE announces that the
+// transaction will write the keys, so that two such transactions queue instead of deadlocking.
 
 // LoggedState::look_up. `look` gets only the transaction's records whose keys overlap `keys`,
 // oldest first. Its cost does not grow with the writes of other single keys.
 int32_t cnb_state_look_up(cnb_participant* state, cnb_tid tid, const cnb_keys* keys, uint32_t mode,
                           void (*look)(void* context, const cnb_fields* own, size_t count),
                           void* context);
+// LoggedState::look_up_async, whose result goes to `done` as that of cnb_state_lock_async does.
+// `look` runs before that, perhaps within the call, and only with the lock. Both get `context`.
+// Since ABI version 17.
+int32_t cnb_state_look_up_async(cnb_participant* state, cnb_tid tid, const cnb_keys* keys,
+                                uint32_t mode,
+                                void (*look)(void* context, const cnb_fields* own, size_t count),
+                                cnb_completion done, void* context);
 // LoggedState::read. `look` gets the transaction's records without the oldest `skipped`, which cost
 // nothing. SIZE_MAX skips all.
 int32_t cnb_state_read_after(cnb_participant* state, cnb_tid tid, const cnb_keys* keys,
@@ -681,6 +688,29 @@ int32_t cnb_transaction_get_end(cnb_transaction* transaction, uint32_t* outcome,
 // CNB_E_UNDECIDED the transaction may yet commit.
 int32_t cnb_run_transaction(cnb_node* node, uint32_t patience_ms,
                             int32_t (*body)(void* context, cnb_tid tid), void* context);
+
+// The next type and two functions exist since ABI version 17.
+
+// One attempt of cnb_run_transaction_async. It is made from the node, and any thread may finish it.
+// Closing it instead fails the transaction with CNB_E_FAILED.
+typedef struct cnb_attempt cnb_attempt;
+// run_transaction_async: cnb_run_transaction without a thread. `body` begins the work of an
+// attempt, and passes `attempt` to cnb_attempt_finish when that work has ended. It runs within the
+// call for the first attempt, and as a completion for later ones. `done` gets the last result.
+//
+// cnb_node_cancel with this context aborts the transaction, unless its commit has begun. `done`
+// still waits for the attempt, and may then run within cnb_attempt_finish.
+//
+// Closing the node does not wait for an attempt: `done` gets CNB_E_CLOSED, and the completions of
+// the body's own waits may follow it. Free what those use only after cnb_close has returned.
+int32_t cnb_run_transaction_async(cnb_node* node, uint32_t patience_ms,
+                                  void (*body)(void* context, cnb_tid tid, cnb_attempt* attempt),
+                                  cnb_completion done, void* context);
+// Commits the attempt's transaction, or aborts it if `result` is negative, and closes the handle.
+// For an error of the library, pass cnb_error_message(), which says whether a retry can help. The
+// message may be NULL. A result that is no CNB_E_* or CNB_PROGRAM_ERROR becomes CNB_E_FAILED.
+int32_t cnb_attempt_finish(cnb_attempt* attempt, int32_t result, const char* message);
+
 // Node::retry, for a loop of your own: as cnb_transaction_begin, but the new transaction has the
 // age of `failed`, so it eventually wins every deadlock. Abort `failed` before, and close it after.
 int32_t cnb_transaction_retry(cnb_node* node, cnb_transaction* failed, uint32_t deadline_ms,

@@ -64,6 +64,8 @@ def test_the_library_shows_what_the_header_names_and_no_more(header, source, lib
     added |= {f"cnb_raft_{name}": 13 for name in ADDED_IN_13}
     added |= {"cnb_question_is_early": 15, "cnb_log_metrics": 16, "cnb_raft_metrics": 16}
     added |= {f"cnb_kv_{name}": 17 for name in ADDED_IN_17}
+    added |= {f"cnb_{name}": 17
+              for name in ("attempt_finish", "run_transaction_async", "state_look_up_async")}
     assert set(shown.split()) == {*(f"CINNABAR_{version}" for version in (1, *added.values())),
                                   *(f"{name}@@CINNABAR_{added.get(name, 1)}" for name in named)}
 

@@ -206,6 +206,93 @@ static void a_caller_may_hold_its_mutex_around_a_lock_or_a_write(void) {
     close_node();
 }
 
+// --- Retries ------------------------------------------------------------------------------------
+
+// It adds 1 to the value. Its first attempts lose a conflict.
+typedef struct {
+    Outcome outcome;
+    int losses, attempts;
+    cnb_tid tid;
+    cnb_attempt* attempt;
+    char seen;
+} Increment;
+
+static void finish_attempt(void* context, int32_t result) {
+    Increment* increment = context;
+    if (result == CNB_OK && increment->attempts <= increment->losses) result = CNB_E_ABORTED;
+    const int32_t finished = cnb_attempt_finish(increment->attempt, result, cnb_error_message());
+    EXPECT(finished == CNB_OK || finished == CNB_E_CLOSED);
+}
+static void look(void* context, const cnb_fields* own, size_t count) {
+    (void)own;
+    EXPECT(count == 0);
+    ((Increment*)context)->seen = (char)value;
+}
+static void write_next(void* context, int32_t result) {
+    Increment* increment = context;
+    const cnb_bytes next = {(char[]){(char)(increment->seen + 1)}, 1};
+    if (result == CNB_OK)
+        result =
+            cnb_state_write_async(state, increment->tid, &kKey, &next, 1, finish_attempt, context);
+    if (result < 0) finish_attempt(context, result);
+}
+static void begin_attempt(void* context, cnb_tid tid, cnb_attempt* attempt) {
+    Increment* increment = context;
+    ++increment->attempts;
+    increment->tid = tid;
+    increment->attempt = attempt;
+    OK(cnb_state_look_up_async(state, tid, &kKey, CNB_LOCK_EXCLUSIVE, look, write_next, context));
+}
+static void keep_attempt(void* context, cnb_tid tid, cnb_attempt* attempt) {
+    (void)tid;
+    ((Increment*)context)->attempt = attempt;
+}
+
+static void transactions_are_retried_without_a_thread(void) {
+    Increment all[20] = {0};
+    open_node();
+    const int before = value;
+    for (int i = 0; i < 20; ++i) {
+        all[i].losses = i % 3;
+        OK(cnb_run_transaction_async(node, 0, begin_attempt, report, &all[i]));
+    }
+    for (int i = 0; i < 20; ++i) {
+        OK(await(&all[i].outcome));
+        EXPECT(all[i].attempts == i % 3 + 1);
+        FAILS(CLOSED, cnb_attempt_finish(all[i].attempt, CNB_OK, NULL));
+    }
+    EXPECT(value == before + 20);
+    FAILS(INVALID_ARGUMENT, cnb_run_transaction_async(node, 0, NULL, report, all));
+    FAILS(INVALID_ARGUMENT, cnb_run_transaction_async(node, 0, begin_attempt, NULL, all));
+    FAILS(INVALID_ARGUMENT, cnb_state_look_up_async(state, all->tid, &kKey, 0, NULL, report, all));
+    close_node();
+}
+
+static void an_attempt_ends_with_an_error_a_cancellation_or_a_close(void) {
+    Increment one = {0}, waiting = {0};
+    Outcome locked = {0};
+    cnb_tid tid;
+    open_node();
+    OK(cnb_run_transaction_async(node, 0, keep_attempt, report, &one));
+    OK(cnb_attempt_finish(one.attempt, CNB_PROGRAM_ERROR(7), "no funds"));
+    EXPECT(await(&one.outcome) == CNB_PROGRAM_ERROR(7) && strstr(one.outcome.message, "no funds"));
+    OK(cnb_run_transaction_async(node, 0, keep_attempt, report, &one));
+    OK(cnb_close(one.attempt));
+    EXPECT(await(&one.outcome) == CNB_E_FAILED);
+
+    begin_locking(&tid, &locked);
+    OK(await(&locked));
+    OK(cnb_run_transaction_async(node, 0, begin_attempt, report, &waiting));
+    OK(cnb_node_cancel(node, &waiting));
+    EXPECT(await(&waiting.outcome) == CNB_E_CANCELLED && waiting.seen == 0);
+
+    OK(cnb_run_transaction_async(node, 0, begin_attempt, report, &waiting));
+    OK(cnb_run_transaction_async(node, 0, keep_attempt, report, &one));
+    close_node();
+    EXPECT(one.outcome.reports == 1 && one.outcome.result == CNB_E_CLOSED);
+    EXPECT(waiting.outcome.reports == 1 && waiting.outcome.result == CNB_E_CLOSED);
+}
+
 int main(void) {
     sem_init(&reported, 0, 0);
     a_follower_is_told_of_a_record();
@@ -213,4 +300,6 @@ int main(void) {
     transactions_take_turns_on_one_key();
     a_write_waits_for_its_lock_without_blocking();
     a_caller_may_hold_its_mutex_around_a_lock_or_a_write();
+    transactions_are_retried_without_a_thread();
+    an_attempt_ends_with_an_error_a_cancellation_or_a_close();
 }
