@@ -38,10 +38,13 @@ endif()
 if(TARGET cinnabar_rpc)
     add_executable(example_transfer transfer.cpp)
     target_link_libraries(example_transfer PRIVATE cinnabar::rpc cinnabar::cinnabar cinnabar_flags)
-    add_executable(example_event_loop event_loop.cpp)
-    target_include_directories(example_event_loop SYSTEM PRIVATE ${CINNABAR_ASIO_DIR})
-    target_link_libraries(example_event_loop PRIVATE cinnabar::rpc cinnabar::cinnabar
-                          cinnabar_flags)
+    foreach(file event_loop.cpp shards.cpp)
+        cmake_path(GET file STEM name)
+        add_executable(example_${name} ${file})
+        target_include_directories(example_${name} SYSTEM PRIVATE ${CINNABAR_ASIO_DIR})
+        target_link_libraries(example_${name} PRIVATE cinnabar::rpc cinnabar::cinnabar
+                              cinnabar_flags)
+    endforeach()
 endif()
 if(TARGET cinnabar_ipc AND TARGET cinnabar_metrics)
     cinnabar_proto(example_proto ${CMAKE_CURRENT_SOURCE_DIR} files.proto windows.proto

@@ -43,6 +43,10 @@ if(TARGET example_add_user)
     add_test(NAME examples.guest_book
              COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/guest_book_test $<TARGET_FILE:example_guest_book>)
 endif()
+if(TARGET example_shards)
+    add_test(NAME examples.shards
+             COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/shards_test $<TARGET_FILE:example_shards>)
+endif()
 if(TARGET example_window_server)
     add_test(NAME examples.windows
              COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/windows_test $<TARGET_FILE:example_window_server>
