@@ -9,10 +9,10 @@ import threading
 import weakref
 from collections import deque
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from . import _native
-from .errors import error_of
+from .errors import Error, error_of
 
 if TYPE_CHECKING:
     import asyncio
@@ -22,13 +22,22 @@ _Result = TypeVar("_Result")
 _Start = Callable[[_native.Completions, int], bool | None]
 
 
+class Receiver(Protocol):
+    """What takes the result of an operation, as a Future does. After an interrupted delivery it is
+    given the result again, unless it is done."""
+
+    def done(self) -> bool: ...
+    def set_result(self, result: Any, /) -> None: ...
+    def set_exception(self, error: Error, /) -> None: ...
+
+
 class InFlight:
     """What one event loop waits for, and the handlers that it runs."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self.completions = _native.Completions()
         self.tokens = itertools.count()
-        self.futures: dict[int, asyncio.Future[Any]] = {}
+        self.futures: dict[int, Receiver] = {}
         self.handlers: dict[int, Callable[..., None]] = {}
         self._taken: deque[tuple[int, str | None, Any]] = deque()
         # A loop that closes drops its reader, and with it this object.
@@ -81,20 +90,61 @@ def running_loop() -> tuple[asyncio.AbstractEventLoop, InFlight]:
     return loop, in_flight
 
 
-def _loop_that_uses(node: _native.Handle | None) -> tuple[asyncio.AbstractEventLoop, InFlight]:
+def _loop_that_uses(node: _native.Handle) -> tuple[asyncio.AbstractEventLoop, InFlight]:
     loop, in_flight = running_loop()
-    if node and (watcher := loop_watchers.get(node)):
+    if watcher := loop_watchers.get(node):
         watcher(loop)
     return loop, in_flight
 
 
-def completion(start: _Start, node: _native.Handle | None = None) -> asyncio.Future[None]:
+def completion(start: _Start) -> asyncio.Future[None]:
     """Starts an operation of the library that goes on if its future is cancelled."""
-    loop, in_flight = _loop_that_uses(node)
+    loop, in_flight = running_loop()
     token = next(in_flight.tokens)
     start(in_flight.completions, token)
     future = in_flight.futures[token] = loop.create_future()
     return future
+
+
+class Commit:
+    """A commit in flight. Any number of its loop's tasks may wait for it, and cancelling them does
+    not affect it. A shielded Future would cost the loop three more callbacks."""
+
+    __slots__ = "_is_done", "_on_end", "_waiters", "error", "loop"
+
+    def __init__(self, node: _native.Handle, transaction: _native.Handle,
+                 on_end: Callable[[Error | None], None]) -> None:
+        """`on_end` is called before any waiter resumes, and again if a signal interrupts it."""
+        self.loop, in_flight = _loop_that_uses(node)
+        self.error: Error | None = None
+        self._is_done = False
+        self._on_end: Callable[[Error | None], None] | None = on_end
+        self._waiters: list[asyncio.Future[None]] = []
+        token = next(in_flight.tokens)
+        in_flight.completions.commit(token, transaction)
+        in_flight.futures[token] = self
+
+    def ended(self) -> asyncio.Future[None]:
+        """Returns a future for one waiter. Call it only before the commit is done."""
+        waiter = self.loop.create_future()
+        self._waiters.append(waiter)
+        return waiter
+
+    def done(self) -> bool:
+        return self._is_done
+
+    def set_exception(self, error: Error) -> None:
+        self.error = error
+        self.set_result(None)
+
+    def set_result(self, _: None) -> None:
+        if self._on_end is not None:
+            self._on_end(self.error)
+            self._on_end = None  # It refers to the owner of this object.
+        for waiter in self._waiters:
+            if not waiter.done():
+                waiter.set_result(None)
+        self._is_done = True
 
 
 async def wait(node: _native.Handle, start: Callable[..., bool | tuple[object] | None],

@@ -225,6 +225,103 @@ async def test_a_handler_sees_a_cancelled_call_and_is_cancelled_at_its_deadline(
 
 
 @in_loop
+async def test_each_handler_is_cancelled_at_its_own_deadline():
+    begun, cancelled = [], []
+
+    async def hang(request):
+        begun.append(request.payload)
+        try:
+            await asyncio.sleep(3600)
+        finally:
+            cancelled.append(request.payload)
+
+    async def call(deadline):
+        with pytest.raises(cnb.Error), client.begin(deadline) as transaction:
+            await client.call_async(transaction, SERVER, "hang", b"%g" % deadline)
+
+    async with open_server() as server, await connect(server, hang=hang) as client:
+        distant = asyncio.create_task(call(3000))
+        await soon(lambda: begun)
+        for deadline in 0.09, 0.3, 0.3:
+            await call(deadline)
+        await soon(lambda: sorted(cancelled) == sorted(begun[1:]))  # A late one has not begun.
+        distant.cancel()
+        server.close()
+        await soon(lambda: b"3000" in cancelled)
+
+
+@in_loop
+async def test_a_handler_that_is_cancelled_before_it_begins_answers_its_call():
+    def cancelled_task(loop, coroutine, **options):
+        task = asyncio.Task(coroutine, loop=loop, **options)
+        task.cancel()
+        return task
+
+    async def never(_):
+        pytest.fail("the handler has begun")
+
+    async with open_server(deadline=3000) as server, await connect(server, never=never) as client:
+        asyncio.get_running_loop().set_task_factory(cancelled_task)
+        with pytest.raises(cnb.Error, match="was cancelled"):
+            await client.call_async(None, SERVER, "never")
+        asyncio.get_running_loop().set_task_factory(None)
+
+
+def test_a_transfer_costs_the_loop_few_callbacks():
+    class CountingLoop(asyncio.SelectorEventLoop):
+        timers = callbacks = 0
+
+        def call_soon(self, callback, *arguments, **options):
+            self.callbacks += 1
+            return super().call_soon(callback, *arguments, **options)
+
+        def call_at(self, *arguments, **options):
+            self.timers += 1
+            return super().call_at(*arguments, **options)
+
+    async def join(_):
+        pass
+
+    async def transfer(client):
+        async with client.begin() as transaction:
+            await client.call_async(transaction, SERVER, "join")
+
+    async def main(loop):
+        async with open_server(loop_leads=False) as server:
+            server.handle("join", join)
+            server.serve(SERVER)
+            async with cnb.RpcNode(None, peers=SERVER, plain_text=True, loop_leads=False) as client:
+                await client.wait_for_async(SERVER, 60)
+                loop.timers = loop.callbacks = 0
+                await asyncio.gather(*(transfer(client) for _ in range(200)))
+                # A task begins, resumes twice and reports to gather(), and its handler begins.
+                assert loop.callbacks <= 5 * 200 + 5
+                assert loop.timers < 200
+
+    with asyncio.Runner(loop_factory=CountingLoop) as runner:
+        runner.run(main(runner.get_loop()))
+
+
+def test_ctrl_c_within_the_end_of_a_commit_loses_no_result(monkeypatch):
+    note = cnb.Transaction._note_completion
+    interrupts = [KeyboardInterrupt]
+
+    def interrupted(*arguments):
+        if interrupts:
+            raise interrupts.pop()
+        note(*arguments)
+
+    monkeypatch.setattr(cnb.Transaction, "_note_completion", interrupted)
+    with cnb.Node(None) as node, contextlib.closing(asyncio.new_event_loop()) as loop:
+        transaction = node.begin()
+        task = loop.create_task(asyncio.wait_for(transaction.commit_async(), 60))
+        with pytest.raises(KeyboardInterrupt):
+            loop.run_until_complete(task)
+        loop.run_until_complete(task)
+        assert transaction.outcome is cnb.Outcome.COMMITTED
+
+
+@in_loop
 async def test_cancelled_calls_hold_no_thread_and_are_not_sent():
     begun, may_return = [], asyncio.Event()
 
@@ -364,7 +461,7 @@ def test_a_commit_outlives_its_loop():
 
 @pytest.mark.parametrize("finish", [cnb.Transaction.commit,
                                     lambda transaction: asyncio.run(transaction.commit_async())])
-def test_a_loop_ends_between_the_commit_and_its_callbacks(finish):
+def test_a_loop_ends_as_soon_as_it_has_the_result_of_a_commit(finish):
     async def begin_commit():
         commit = asyncio.create_task(transaction.commit_async())
         await asyncio.sleep(0)
@@ -395,7 +492,6 @@ def test_a_loop_ends_between_the_commit_and_its_callbacks(finish):
             while not transaction._commit.done():
                 loop.stop()
                 loop.run_forever()  # After stop(), it makes one iteration.
-            assert transaction.outcome is cnb.Outcome.UNDECIDED
             finish(transaction)
             assert transaction.outcome is cnb.Outcome.COMMITTED
 
