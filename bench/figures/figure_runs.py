@@ -195,6 +195,14 @@ class Runs:
                                     "bench/cinnabar_transfer_bench all /var/tmp 1 --json"))
 
     @cached_property
+    def smallbank(self) -> Json:
+        """It keeps its files in TMPDIR, which must be on a disk."""
+        self._make("smallbank")
+        print("figures: smallbank", file=sys.stderr)
+        return json.loads(output_of("env", "TMPDIR=/var/tmp",
+                                    self._build / "tests/bindings/postgres/smallbank", "--json"))
+
+    @cached_property
     def devices(self) -> list[tuple[Json, Json]]:
         """Short runs of `bench device` take turns with fio, which makes the same forces."""
         def fio() -> Json:

@@ -282,6 +282,20 @@ def store(runs: Runs) -> Table:
         [name, *cells(case)] for name, case in STORE_CASES.items()]
 
 
+def smallbank(runs: Runs) -> Table:
+    def cells(keys: str, system: str) -> list[str]:
+        row = row_in(runs.smallbank["results"], keys=keys, system=system)
+        return [number(row["commits_per_s"]["median"]), times(row["ratio_to_postgres"]["median"]),
+                times(row["ratio_to_floor"]["median"]),
+                number(row["p99_ns"]["median"] / 1e6) + " ms"]
+
+    systems = {"blocking handlers": "cinnabar", "coroutines": "cinnabar, coroutines",
+               "the floor": "floor", "PostgreSQL": "PostgreSQL"}
+    return [["keys, system", "commits/s", "against PostgreSQL", "against the floor", "p99"]] + [
+        [f"{keys}, {name}", *cells(keys, system)]
+        for keys in ("uniform", "hot spot") for name, system in systems.items()]
+
+
 def load(runs: Runs) -> Table:
     def cells(medium: str, decisions: str, votes: str) -> list[str]:
         one, many = (row_in(runs.load[medium]["results"], clients=clients, participants=2,
@@ -404,5 +418,5 @@ TABLES: dict[str, Callable[[Runs], Table]] = {
     table.__name__: table for table in (machine, force, batch, recovery, device, disk,
                                         group_commit, in_flight, local, threads, processes, calls,
                                         load, etcd, links, transfers, early_votes, python_nodes,
-                                        python_loops, store, memory, features, backup,
+                                        python_loops, smallbank, store, memory, features, backup,
                                         rocksdb_plugin, raft_engines, raft_store, bindings, readme)}

@@ -1,5 +1,10 @@
 #include "nodes/rig.hpp"
 
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
 #include "harness/errors.hpp"
 #include "nodes/certificate.hpp"
 
@@ -13,6 +18,25 @@ std::string pem_in(const std::string& folder) {
 }
 
 }  // namespace
+
+std::array<int, 2> connected_sockets() {
+    const int listener = ::socket(AF_INET, SOCK_STREAM, 0),
+              near = ::socket(AF_INET, SOCK_STREAM, 0);
+    sockaddr_in address = {
+        .sin_family = AF_INET, .sin_port = 0, .sin_addr = {htonl(INADDR_LOOPBACK)}, .sin_zero = {}};
+    auto* const name = reinterpret_cast<sockaddr*>(&address);
+    socklen_t length = sizeof address;
+    if (listener < 0 || near < 0 || ::bind(listener, name, length) != 0 ||
+        ::listen(listener, 1) != 0 || ::getsockname(listener, name, &length) != 0 ||
+        ::connect(near, name, length) != 0)
+        value_or_exit(Result<void>(fail(Errc::io, "cannot connect over the loopback interface")));
+    const std::array sockets = {near, ::accept(listener, nullptr, nullptr)};
+    ::close(listener);
+    const int yes = 1;
+    for (const int socket : sockets)
+        ::setsockopt(socket, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof yes);
+    return sockets;
+}
 
 std::string Link::address(int port) const {
     return (is_direct() ? name + "://" : "") + "127.0.0.1:" + std::to_string(port);

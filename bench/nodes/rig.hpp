@@ -2,6 +2,7 @@
 // benchmark supplies what runs on them. Failures are thrown as an Error.
 #pragma once
 
+#include <array>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -14,6 +15,9 @@
 namespace cinnabar::bench {
 
 inline constexpr uint64_t kSmallPoolBytes = uint64_t{16} << 20;
+
+// Returns the two ends of a new TCP connection, for a floor. The caller owns them.
+std::array<int, 2> connected_sockets();
 
 struct Link {
     std::string name = "grpc";  // Or "tcp" or "ucx".

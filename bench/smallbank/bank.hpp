@@ -31,11 +31,14 @@ struct Request {
 
     // Then the payee's checking account gets what the customer loses.
     bool has_payee() const { return procedure >= Procedure::send_payment; }
+    bool spans_shards() const { return has_payee() && payee % 2 != customer % 2; }
 };
 
 class Bank {
   public:
     virtual ~Bank() = default;
+    // Call it once, before the others. It may start threads.
+    virtual void connect() {}
     // Commits one transaction, with any retries. Returns the change of the customer's total, or for
     // `balance` that total. Each client has its own thread.
     virtual int64_t run(unsigned client, const Request& request) = 0;
@@ -48,11 +51,14 @@ struct BankOptions : Options {
     uint32_t customers = 100'000, clients = 16;
 };
 
-// It forks, so the process must not have threads yet.
+// These three fork, so the process must not have threads yet. Each needs a folder of its own.
 std::unique_ptr<Bank> make_node_bank(const BankOptions& options, const std::string& folder);
+std::unique_ptr<Bank> make_coroutine_bank(const BankOptions& options, const std::string& folder);
+std::unique_ptr<Bank> make_floor_bank(const BankOptions& options, const std::string& folder);
+
 std::unique_ptr<Bank> make_postgres_bank(const BankOptions& options);
 
-// Measures both, and then checks each customer's total in each.
+// Measures all four, and then checks each customer's total in each.
 Report measure(Run& run, const BankOptions& options);
 
 }  // namespace cinnabar::bench::smallbank

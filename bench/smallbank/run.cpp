@@ -24,6 +24,8 @@ class Clients {
         for (uint32_t client = 0; client < options.clients; ++client) randoms_.emplace_back(client);
     }
 
+    void connect() { bank_->connect(); }
+
     Case with_keys(bool has_hot_spot) {
         return {name_, [this, has_hot_spot] { return run_slice(has_hot_spot); }};
     }
@@ -78,26 +80,32 @@ class Clients {
 }  // namespace
 
 Report measure(Run& run, const BankOptions& options) {
-    const Scratch scratch({options.disk_directory}, 3, CreateOptions().pool_bytes);
-    Clients nodes("cinnabar", make_node_bank(options, scratch.path()), options);
-    Clients postgres("PostgreSQL", make_postgres_bank(options), options);
+    const Scratch scratch({options.disk_directory}, 7, CreateOptions().pool_bytes);
+    std::array systems = {
+        Clients("cinnabar", make_node_bank(options, scratch / "blocking"), options),
+        Clients("cinnabar, coroutines", make_coroutine_bank(options, scratch / "coroutines"),
+                options),
+        Clients("floor", make_floor_bank(options, scratch / "floor"), options),
+        Clients("PostgreSQL", make_postgres_bank(options), options)};
+    for (Clients& system : systems) system.connect();
     value_of(Log::create(scratch / "medium.pool", {.pool_bytes = 16 << 20}));
     run.environment().note_medium(scratch, value_of(Log::open(scratch / "medium.pool")).medium());
     Json rows;
     run.expect_comparisons(2);
     for (const bool has_hot_spot : {false, true}) {
         const std::string keys = has_hot_spot ? "hot spot" : "uniform";
-        const std::vector cases = {nodes.with_keys(has_hot_spot), postgres.with_keys(has_hot_spot)};
+        std::vector<Case> cases;
+        for (Clients& system : systems) cases.push_back(system.with_keys(has_hot_spot));
         const Samples samples = run.interleave(keys, cases, {options.round_count(), true});
         for (const Case& one : cases)
             rows.push_back({{"keys", keys},
                             {"system", one.name},
                             {"commits_per_s", quartiles(samples.of(one.name))},
                             {"p99_ns", quartiles(samples.of(one.name, "p99_ns"))},
-                            {"ratio_to_postgres", samples.ratio(one.name, "PostgreSQL")}});
+                            {"ratio_to_postgres", samples.ratio(one.name, "PostgreSQL")},
+                            {"ratio_to_floor", samples.ratio(one.name, "floor")}});
     }
-    nodes.check_totals();
-    postgres.check_totals();
+    for (Clients& system : systems) system.check_totals();
     const std::string heading = "SmallBank over two shards on " + scratch.place().file_system +
                                 ", with " + counted(options.clients, "client") +
                                 ". All balances are right. cinnabar keeps its state in memory, and "
@@ -108,7 +116,8 @@ Report measure(Run& run, const BankOptions& options) {
                                         {"system", "system"},
                                         {"commits/s", "commits_per_s"},
                                         {"p99", "p99_ns", as_duration},
-                                        {"rate / PostgreSQL", "ratio_to_postgres", as_spread}}));
+                                        {"rate / PostgreSQL", "ratio_to_postgres", as_spread},
+                                        {"rate / floor", "ratio_to_floor", as_spread}}));
 }
 
 }  // namespace cinnabar::bench::smallbank

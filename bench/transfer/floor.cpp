@@ -1,8 +1,6 @@
 // The floor: a bare two-phase commit on the log. Each end has one thread and a hash map, and forces
 // once for all that it has read. There are no locks, no sessions and no handling of failures. An
 // outcome travels with the next requests, and is not acknowledged.
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -14,6 +12,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "nodes/rig.hpp"
 #include "transfer/contender.hpp"
 
 namespace cinnabar::transfer_bench {
@@ -126,25 +125,6 @@ class Store {
     }
 }
 
-std::array<int, 2> connected_sockets() {
-    const int listener = ::socket(AF_INET, SOCK_STREAM, 0),
-              near = ::socket(AF_INET, SOCK_STREAM, 0);
-    sockaddr_in address = {
-        .sin_family = AF_INET, .sin_port = 0, .sin_addr = {htonl(INADDR_LOOPBACK)}, .sin_zero = {}};
-    auto* const name = reinterpret_cast<sockaddr*>(&address);
-    socklen_t length = sizeof address;
-    if (listener < 0 || near < 0 || ::bind(listener, name, length) != 0 ||
-        ::listen(listener, 1) != 0 || ::getsockname(listener, name, &length) != 0 ||
-        ::connect(near, name, length) != 0)
-        value_or_exit(Result<void>(fail(Errc::io, "cannot connect over the loopback interface")));
-    const std::array sockets = {near, ::accept(listener, nullptr, nullptr)};
-    ::close(listener);
-    const int yes = 1;
-    for (const int socket : sockets)
-        ::setsockopt(socket, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof yes);
-    return sockets;
-}
-
 Ring* shared_ring(const Shape& shape) {
     if (shape.link != Link::shared_memory) return nullptr;
     return new (::mmap(nullptr, sizeof(Ring), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS,
@@ -189,7 +169,7 @@ class Floor final : public Contender {
   private:
     const Shape shape_;
     const std::filesystem::path folder_;
-    const std::array<int, 2> sockets_ = connected_sockets();
+    const std::array<int, 2> sockets_ = bench::connected_sockets();
     Ring *const to_server_ = shared_ring(shape_), *const to_client_ = shared_ring(shape_);
     Wire wire_{sockets_[0], to_server_, to_client_, !shape_.is_on_disk};
     const bench::Child server_;
