@@ -254,6 +254,25 @@ TEST_P(CoroutineTransactions, TransfersThatDeadlockAreRetriedAndEachCountsOnce) 
     EXPECT_GT(attempts, kTransfers);
 }
 
+TEST_P(CoroutineTransactions, AnotherThreadMayEndACoroutineWhileItsWaitIsBeingStarted) {
+    std::atomic<bool> has_ended = false;
+    auto token = std::make_shared<int>();
+    const std::weak_ptr<int> watched = token;
+    auto start = [token = std::move(token), &has_ended, &watched](const auto& done) {
+        const auto is_ended = [&has_ended] { return has_ended.load(); };
+        const std::weak_ptr<int> own_closure = watched;
+        done(Result<void>());
+        EXPECT_TRUE(soon(is_ended));
+        EXPECT_FALSE(own_closure.expired());
+        return Result<PendingWait>();
+    };
+    asio::co_spawn(loop_, with_asio::result_of<void>(std::move(start)),
+                   [&](const auto&, const auto&) { has_ended = true; });
+    work_.reset();
+    const std::jthread other([this] { loop_.run(); });
+    loop_.run();
+}
+
 TEST_P(CoroutineTransactions, OnlyAnAbortThatARetryCanHelpIsRetried) {
     const Error lost = fail(Errc::aborted, "lost").value();
     const Error hopeless = fail(Errc::aborted, "lost" + std::string(kRetryCannotHelp)).value();
