@@ -40,7 +40,7 @@ class AsyncRetries : public node_test::NodeTest {
         const auto look = [=, this](auto) {
             *number = store_.data.contains(key) ? std::stoi(store_.data[key]) : 0;
         };
-        const auto write = [=, this](Result<void> read) {
+        const auto write = [=, this](const Result<void>& read) {
             if (!read) return finish(read);
             const Fields record = {key, std::to_string(*number + amount)};
             if (auto begun = store_.write_async(tid, key, record, finish); !begun)
@@ -95,7 +95,7 @@ TEST_P(AsyncRetries, TransfersThatDeadlockAllCommitOnce) {
         run([&, keys](const Tid& tid, const Finish& finish) {
             ++attempts;
             EXPECT_EQ(current_tid(), tid);
-            add(tid, keys[0], -1, [=, this](Result<void> taken) {
+            add(tid, keys[0], -1, [=, this](const Result<void>& taken) {
                 taken ? add(tid, keys[1], 1, finish) : finish(taken);
             });
         });
@@ -111,6 +111,7 @@ TEST_P(AsyncRetries, ThousandsPauseWithoutThreadsUntilACancellationOrTheClose) {
     const size_t threads = threads_of_process();
     std::atomic<size_t> attempts = 0;
     std::vector<PendingWait> all;
+    all.reserve(kTransactions);
     for (size_t count = 0; count < kTransactions; ++count)
         all.push_back(run([&](const Tid&, const Finish& finish) {
             ++attempts;
@@ -152,9 +153,24 @@ TEST_P(AsyncRetries, AFailureThatNoRetryCanHelpIsReportedAndAborts) {
     EXPECT_EQ(attempts, endings.size());
     run([](auto, const Finish& finish) { finish(fail(Errc::aborted, "lost")); }, milliseconds(20));
     EXPECT_EQ(results_.at(endings.size()).error().message, "lost");
-    EXPECT_EQ(code_of(run_transaction_async(*node_, nullptr, [](auto) {})), Errc::invalid_argument);
+    EXPECT_EQ(code_of(run_transaction_async(*node_, nullptr, [](const auto&) {})),
+              Errc::invalid_argument);
     EXPECT_EQ(code_of(run_transaction_async(*node_, endings[0].second, nullptr)),
               Errc::invalid_argument);
+}
+
+TEST_P(AsyncRetries, AFailedAttemptHasAbortedWhenItIsReported) {
+    const auto tid = std::make_shared<Tid>();
+    const auto body = [tid](const Tid& given, const Finish& finish) {
+        *tid = given;
+        finish(fail(Errc::not_found, "no ore"));
+    };
+    const auto done = [this, tid, report = results_.add()](Result<void> result) {
+        EXPECT_EQ(must(node_->outcome(*tid)), Outcome::aborted);
+        report(std::move(result));
+    };
+    must(run_transaction_async(*node_, body, done));
+    EXPECT_EQ(code_of(results_.at(0)), Errc::not_found);
 }
 
 TEST_P(AsyncRetries, ACommitThatAbortsIsRetried) {
