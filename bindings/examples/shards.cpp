@@ -37,7 +37,7 @@ struct Shard {
         co_return std::to_string(balance);
     }
     // It takes part in its caller's transaction.
-    awaitable<std::string> deposit(Call call) {
+    awaitable<std::string> deposit(const Call& call) {
         return add(call, std::stoi(std::string(call.payload())));
     }
     // It owns the transaction, and replies when that has committed.

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from . import _native
-from .errors import Error, error_of
+from .errors import error_of
 
 if TYPE_CHECKING:
     import asyncio
@@ -28,7 +28,7 @@ class Receiver(Protocol):
 
     def done(self) -> bool: ...
     def set_result(self, result: Any, /) -> None: ...
-    def set_exception(self, error: Error, /) -> None: ...
+    def set_exception(self, error: Exception, /) -> None: ...
 
 
 class InFlight:
@@ -113,12 +113,12 @@ class Commit:
     __slots__ = "_is_done", "_on_end", "_waiters", "error", "loop"
 
     def __init__(self, node: _native.Handle, transaction: _native.Handle,
-                 on_end: Callable[[Error | None], None]) -> None:
+                 on_end: Callable[[Exception | None], None]) -> None:
         """`on_end` is called before any waiter resumes, and again if a signal interrupts it."""
         self.loop, in_flight = _loop_that_uses(node)
-        self.error: Error | None = None
+        self.error: Exception | None = None
         self._is_done = False
-        self._on_end: Callable[[Error | None], None] | None = on_end
+        self._on_end: Callable[[Exception | None], None] | None = on_end
         self._waiters: list[asyncio.Future[None]] = []
         token = next(in_flight.tokens)
         in_flight.completions.commit(token, transaction)
@@ -133,7 +133,7 @@ class Commit:
     def done(self) -> bool:
         return self._is_done
 
-    def set_exception(self, error: Error) -> None:
+    def set_exception(self, error: Exception) -> None:
         self.error = error
         self.set_result(None)
 

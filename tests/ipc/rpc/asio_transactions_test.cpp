@@ -201,11 +201,11 @@ TEST_P(CoroutineTransactions, HandlersKeepTheirTurnsAndTheirTransactionOverSuspe
         co_return co_await call.call(*there_.rpc, here_.address, "add", "sum") + "done";
     });
     Transaction transaction = node().begin();
-    std::vector<std::future<std::string>> replies;
-    for (int count = 0; count < 20; ++count)
-        replies.push_back(asio::co_spawn(
+    std::vector<std::future<std::string>> replies(20);
+    for (auto& reply : replies)
+        reply = asio::co_spawn(
             loop_, Context(transaction.tid()).call(*here_.rpc, there_.address, "add twice", ""),
-            asio::use_future));
+            asio::use_future);
     for (auto& reply : replies) EXPECT_EQ(finish(reply), "done");
     run(with_asio::commit(transaction));
     EXPECT_EQ(value_at(here_, "sum"), "20");
@@ -256,11 +256,9 @@ TEST_P(CoroutineTransactions, TransfersThatDeadlockAreRetriedAndEachCountsOnce) 
 
 TEST_P(CoroutineTransactions, AnotherThreadMayEndACoroutineWhileItsWaitIsBeingStarted) {
     std::atomic<bool> has_ended = false;
-    auto token = std::make_shared<int>();
-    const std::weak_ptr<int> watched = token;
-    auto start = [token = std::move(token), &has_ended, &watched](const auto& done) {
+    auto start = [token = std::make_shared<int>(), &has_ended](const auto& done) {
         const auto is_ended = [&has_ended] { return has_ended.load(); };
-        const std::weak_ptr<int> own_closure = watched;
+        const std::weak_ptr<int> own_closure = token;
         done(Result<void>());
         EXPECT_TRUE(soon(is_ended));
         EXPECT_FALSE(own_closure.expired());
@@ -387,7 +385,8 @@ TEST_P(CoroutineTransactions, ACallIgnoresACancellationThatPromisesNoEffects) {
         const std::string name = "keep " + std::to_string(static_cast<int>(type));
         const auto kept = std::make_shared<std::promise<RpcResponder>>();
         auto arrived = kept->get_future();
-        must(there_.rpc->handle_async(name, [kept](RpcResponder call) { kept->set_value(call); }));
+        must(there_.rpc->handle_async(name,
+                                      [kept](const RpcResponder& call) { kept->set_value(call); }));
         auto ended = spawn([&]() -> awaitable<void> {
             co_await asio::this_coro::reset_cancellation_state(asio::enable_total_cancellation());
             co_await Context().call(*here_.rpc, there_.address, name, "");
