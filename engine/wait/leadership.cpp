@@ -95,6 +95,7 @@ void Leadership::resign(Seat& seat) {
 void Leadership::on_read(int sources, bool has_interruption) {
     if (has_interruption) is_lingerer_called_ = false;
     has_kept_up_ |= sources < 2;
+    if (sources == 0) reads_left_ = 0;
 }
 
 // A helper has no reason to stay. The loop would take a lingerer's interruptions.
@@ -131,6 +132,31 @@ void Leadership::end_polling(Seat& seat) {
     resign(seat);
     CNB_CHECK(seat.state_ == State::aside_from_polling);
     seat.state_ = State::aside;
+}
+
+// --- Syncs --------------------------------------------------------------------------------------
+
+Leadership::Gathering Leadership::gather(const Seat& seat, const Work& work, Time now) {
+    CNB_CHECK((work.ready & lane_set(Lane::force)) != 0);
+    if (!gathers_until_) {
+        gathers_until_ = now + kQuickSync;
+        reads_left_ = kReadsBeforeSyncMax;
+    }
+    if (now >= *gathers_until_ || !keeps_lead_for_sync(seat, work)) return Gathering::is_over;
+    if (work.ready != lane_set(Lane::force)) return Gathering::runs_other_jobs;
+    if (reads_left_ == 0) return Gathering::is_over;
+    --reads_left_;
+    return Gathering::reads;
+}
+
+// If that sync stalls after all, the watchdog deposes the leader.
+bool Leadership::keeps_lead_for_sync(const Seat& seat, const Work& work) const {
+    return may_gather() && has_connections_ && seat.leads() && !loop_.leads() && !work.has_guests;
+}
+
+void Leadership::on_sync(std::chrono::nanoseconds took) {
+    quick_syncs_ = took < kQuickSync ? std::min(quick_syncs_ + 1, kQuickSyncsMin) : 0;
+    gathers_until_.reset();
 }
 
 // --- The watchdog -------------------------------------------------------------------------------

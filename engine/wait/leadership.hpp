@@ -10,6 +10,10 @@
 // The loop leads alone only while no other thread depends on the node. A *guest* is a thread that
 // sleeps in a blocking call. While there is one, and for kSharingTime after a blocking handler, the
 // lead is *shared*: the threads read too, and run everything but the loop's own callbacks.
+//
+// Before a sync of a quick disk, a leader *gathers*: it runs the other jobs, and reads again, so
+// that the sync serves more commits. It also keeps the lead during that sync, which saves two
+// wake-ups. Neither pays where threads sleep in calls or handlers, since those need the cores.
 #pragma once
 
 #include <atomic>
@@ -27,6 +31,11 @@ class Leadership {
     using Time = JobQueue::Time;
     static constexpr std::chrono::milliseconds kTick{1};
     static constexpr std::chrono::seconds kSharingTime{2};
+    // Leaders gather after so many syncs in a row that took less than this, and between which no
+    // handler has waited. The time also limits a gathering.
+    static constexpr std::chrono::microseconds kQuickSync{500};
+    static constexpr int kQuickSyncsMin = 8;
+    static constexpr int kReadsBeforeSyncMax = 4;
 
     // The place of one thread that is not idle.
     class Seat {
@@ -92,6 +101,16 @@ class Leadership {
     // It resigns.
     void end_polling(Seat& seat);
 
+    // --- Syncs of the log on a disk ---
+
+    bool may_gather() const { return quick_syncs_ == kQuickSyncsMin; }
+    enum class Gathering : uint8_t { is_over, runs_other_jobs, reads };
+    // A job of the lane `force` is ready. Returns what the leader does before it.
+    Gathering gather(const Seat& seat, const Work& work, Time now);
+    bool keeps_lead_for_sync(const Seat& seat, const Work& work) const;
+    void on_sync(std::chrono::nanoseconds took);
+    void on_waiting_handler() { quick_syncs_ = 0; }
+
     // --- The watchdog ---
 
     bool is_ticking() const { return ticks_left_ > 0; }
@@ -125,6 +144,10 @@ class Leadership {
     bool wants_helper_ = false;
     LoopState loop_;
     std::optional<Time> shared_until_;
+
+    int quick_syncs_ = 0;
+    std::optional<Time> gathers_until_;
+    int reads_left_ = 0;  // These are of that gathering.
 
     int ticks_left_ = 0;  // So many follow even if nothing happens any more.
     bool has_earlier_timer_ = false;

@@ -262,5 +262,65 @@ TEST_F(IdleLoop, LosesTheLeadIfItLeavesInputUnread) {
     EXPECT_TRUE(is_on_standby({}));
 }
 
+class BeforeASync : public testing::Test {
+  protected:
+    using Gathering = Leadership::Gathering;
+    static constexpr Leadership::Work kOnlyForce{.ready = lane_set(Lane::force)};
+    static constexpr Leadership::Work kOtherJobs{.ready = lane_set(Lane::force, Lane::callback)};
+
+    void SetUp() override {
+        ASSERT_TRUE(rules_.try_lead(seat_));
+        sync_quickly(Leadership::kQuickSyncsMin);
+    }
+    void sync_quickly(int times) {
+        for (int i = 0; i < times; ++i) rules_.on_sync(Leadership::kQuickSync / 2);
+    }
+    Gathering next(const Leadership::Work& work) { return rules_.gather(seat_, work, now_); }
+
+    Leadership::Time now_ = Leadership::Time() + std::chrono::hours(1);
+    Leadership::Seat seat_;
+    Leadership rules_{true, 1};
+};
+
+TEST_F(BeforeASync, TheLeaderRunsOtherJobsAndReadsUntilNothingArrives) {
+    EXPECT_EQ(next(kOtherJobs), Gathering::runs_other_jobs);
+    EXPECT_EQ(next(kOnlyForce), Gathering::reads);
+    rules_.on_read(1, false);
+    EXPECT_EQ(next(kOtherJobs), Gathering::runs_other_jobs);
+    EXPECT_EQ(next(kOnlyForce), Gathering::reads);
+    rules_.on_read(0, false);
+    EXPECT_EQ(next(kOnlyForce), Gathering::is_over);
+    sync_quickly(1);
+    EXPECT_EQ(next(kOnlyForce), Gathering::reads);
+}
+
+TEST_F(BeforeASync, EndlessInputOrJobsDoNotPutItOff) {
+    for (int i = 0; i < Leadership::kReadsBeforeSyncMax; ++i) {
+        EXPECT_EQ(next(kOnlyForce), Gathering::reads);
+        rules_.on_read(1, false);
+    }
+    EXPECT_EQ(next(kOnlyForce), Gathering::is_over);
+    EXPECT_EQ(next(kOtherJobs), Gathering::runs_other_jobs);
+    now_ += Leadership::kQuickSync;
+    EXPECT_EQ(next(kOtherJobs), Gathering::is_over);
+}
+
+TEST_F(BeforeASync, OneSlowSyncMakesTheLeaderStepAsideForTheNextOnes) {
+    EXPECT_TRUE(rules_.keeps_lead_for_sync(seat_, {}));
+    rules_.on_sync(std::chrono::milliseconds(5));
+    sync_quickly(Leadership::kQuickSyncsMin - 1);
+    EXPECT_FALSE(rules_.keeps_lead_for_sync(seat_, {}));
+    EXPECT_EQ(next(kOtherJobs), Gathering::is_over);
+    sync_quickly(1);
+    EXPECT_TRUE(rules_.keeps_lead_for_sync(seat_, {}));
+}
+
+TEST_F(BeforeASync, NothingChangesBesideBlockingCallersOrHandlers) {
+    EXPECT_FALSE(rules_.keeps_lead_for_sync(seat_, {.has_guests = true}));
+    rules_.on_waiting_handler();
+    EXPECT_FALSE(rules_.keeps_lead_for_sync(seat_, {}));
+    EXPECT_EQ(next(kOtherJobs), Gathering::is_over);
+}
+
 }  // namespace
 }  // namespace cinnabar

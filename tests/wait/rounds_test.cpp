@@ -104,6 +104,55 @@ TEST_P(Scheduler, AJobThatBlocksSilentlyStopsNeitherReadingNorWriting) {
     EXPECT_EQ(source->flushes(), 1);
 }
 
+// A busy machine can make any sync slow, so the tests of quick ones repeat until they see the
+// effect.
+class Syncs : public Scheduler {
+  protected:
+    void sync(const std::function<void()>& body) const {
+        std::promise<void> done;
+        rounds_->post(Lane::force, [&] {
+            rounds_->run_sync(body);
+            done.set_value();
+        });
+        done.get_future().wait();
+    }
+    bool leads() const { return rounds_->role() != RoundRole::none; }
+};
+INSTANTIATE_TEST_SUITE_P(Leaders, Syncs, testing::Values(1, 3));
+
+TEST_P(Syncs, AQuickOneFollowsTheJobsOfInputThatArrivedAfterItWasPosted) {
+    std::atomic<bool> has_run = false;
+    const auto source = add_source([&] { rounds_->post(Lane::step, [&] { has_run = true; }); });
+    for (bool has_followed = false; !has_followed; has_run = false) {
+        for (int i = 0; i < Leadership::kQuickSyncsMin; ++i) sync([] {});
+        rounds_->post(Lane::step, [&] {
+            rounds_->post(Lane::force,
+                          [&] { rounds_->run_sync([&] { has_followed = has_run && leads(); }); });
+            source->send();
+        });
+        await([&] { return has_run.load(); });
+        rounds_->await_quiet(kAllLanes);
+    }
+}
+
+TEST_P(Syncs, AfterASlowOneTheLeaderStepsAsideAtOnce) {
+    for (int i = 0; i < Leadership::kQuickSyncsMin; ++i) sync([] {});
+    sync([] { std::this_thread::sleep_for(std::chrono::milliseconds(5)); });
+    for (int i = 0; i < 3; ++i) sync([this] { EXPECT_FALSE(leads()); });
+}
+
+TEST_P(Syncs, OneThatStallsAfterQuickOnesDoesNotStopTheReading) {
+    const auto source = add_source([this] { release_.set_value(); });
+    for (bool has_stalled = false; !has_stalled;)
+        sync([&] {
+            if (!leads()) return;
+            source->send();
+            released_.wait();
+            has_stalled = true;
+        });
+    rounds_->close();
+}
+
 TEST_P(Scheduler, AJobThatAnnouncesAWaitLeadsNoLonger) {
     rounds_->post(Lane::handler, [this] {
         announce_blocking();
