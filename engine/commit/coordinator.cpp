@@ -82,12 +82,6 @@ bool Coordinator::must_be_durable(const Reports& reports, const NodeLife& self) 
     });
 }
 
-bool Coordinator::are_all_readers(const Reports& reports) {
-    return mutant(Mutant::any_reader_suffices)
-               ? std::ranges::any_of(reports, &Report::only_locks)
-               : std::ranges::all_of(reports, &Report::is_of_reader);
-}
-
 Debts Coordinator::required_acks(const Reports& reports, const NodeLife& owner,
                                  const NodeLife& self) {
     Debts acks;
@@ -131,23 +125,15 @@ void Coordinator::withhold_if_unlogged(const Reports& reports, const NodeLife& o
         });
 }
 
-// A node that only notifies one-phase services does not acknowledge. Nor does a reader among
-// readers.
-bool Coordinator::is_notified_once(const Report& report) const {
-    return report.told || (has_only_readers_ && report.only_locks);
-}
-
-void Coordinator::send_commit(const NodeLife& to, Lsn decision, const Step& step) const {
-    const bool needs_no_ack = has_only_readers_ && !awaits_ack(to);
-    step.out.send(to.node, Ended{step.tid, Outcome::committed, {}, to, needs_no_ack}, decision);
-}
-
+// A node that only notifies one-phase services is told once, and does not acknowledge.
 void Coordinator::announce_commit(const Reports& reports, Lsn decision, Lsn own_record,
                                   const Step& step) {
     CNB_CHECK(!awaits_register_);
     for (const Report& report : reports) {
-        const bool is_due = awaits_ack(report.node) || (is_notified_once(report) && !is_withheld_);
-        if (report.node != step.node.self && is_due) send_commit(report.node, decision, step);
+        const bool is_due = awaits_ack(report.node) || (report.told && !is_withheld_);
+        if (report.node != step.node.self && is_due)
+            step.out.send(report.node.node, Ended{step.tid, Outcome::committed, {}, report.node},
+                          decision);
     }
     if (pending_acks_.empty()) return forget(own_record, step);
     step.out.retry_later(step.tid);
@@ -159,8 +145,9 @@ bool Coordinator::end_withholding(const Reports& reports, const NodeLife& owner,
     if (!pending_acks_.empty() && !is_stored()) return false;
     is_withheld_ = false;
     for (const Report& report : reports)
-        if (is_notified_once(report) && report.node != step.node.self && report.node != owner)
-            send_commit(report.node, decision, step);
+        if (report.told && report.node != step.node.self && report.node != owner)
+            step.out.send(report.node.node, Ended{step.tid, Outcome::committed, {}, report.node},
+                          decision);
     return true;
 }
 

@@ -9,9 +9,6 @@
 // owner would be given a presumed abort. Such a commit is therefore withheld from all other nodes
 // and services until the owner has acknowledged it, or until it is logged after all.
 //
-// The same holds for a transaction that has only readers, whose services hold at most locks. Their
-// nodes are notified once, and do not acknowledge.
-//
 // Every transaction has this part. It stays empty at a node that does not coordinate.
 #pragma once
 
@@ -65,11 +62,6 @@ class Coordinator {
 
     // The decision. Returns whether a node could ask for the outcome after a crash of this one.
     static bool must_be_durable(const Reports& reports, const NodeLife& self);
-    // Returns whether every node can do without the outcome, so that the commit needs no record
-    // although some have prepared.
-    static bool are_all_readers(const Reports& reports);
-    void commit_as_readers() { has_only_readers_ = true; }
-    bool has_only_readers() const { return has_only_readers_; }
     // Returns the nodes that must acknowledge a commit: the prepared ones, and the owner's.
     static Debts required_acks(const Reports& reports, const NodeLife& owner, const NodeLife& self);
     // Appends and forces the decision, and returns the LSN that the outcome must wait for. Returns
@@ -124,8 +116,6 @@ class Coordinator {
     };
 
     bool awaits_ack(const NodeLife& node) const;
-    bool is_notified_once(const Report& report) const;
-    void send_commit(const NodeLife& to, Lsn decision, const Step& step) const;
     bool remove_pending_ack(NodeId node);
     void forget(Lsn own_record, const Step& step);
 
@@ -138,7 +128,6 @@ class Coordinator {
     Store store_ = Store::none;
     bool awaits_register_ = false;
     bool is_withheld_ = false;
-    bool has_only_readers_ = false;
 };
 
 }  // namespace cinnabar::commit

@@ -36,8 +36,7 @@ std::string text(const Commit& m) {
     return "commit " + list_of(m.reports);
 }
 std::string text(const Ended& m) {
-    return std::string(name_of(m.outcome)) + because(m.cause) +
-           (m.needs_no_ack ? ", needs no acknowledgement" : "");
+    return std::string(name_of(m.outcome)) + because(m.cause);
 }
 std::string text(const Acknowledged& m) {
     return m.is_mismatch ? "acknowledged, heuristic mismatch" : "acknowledged";
@@ -96,7 +95,6 @@ std::string text(const Resolved& r) {
 std::string describe(const Report& report) {
     return text_of(report.node) + " " + std::string(name_of(report.vote)) + because(report.cause) +
            (report.released ? ", released" : "") + (report.told ? ", to be told" : "") +
-           (report.only_locks && report.vote == Vote::volatile_state ? ", only locks" : "") +
            edges_text("heard", report.heard) + edges_text("made", report.made);
 }
 

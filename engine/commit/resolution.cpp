@@ -131,32 +131,24 @@ void Resolution::on_outcome(const NodeLife& from, const Ended& message, const Tu
     if (is_presumed && parts.participant.is_prepared() && is_register &&
         !step.node.self.node.has_log())
         return on_answer(from, Answer::forgotten, step);
-    // Nor can a reader presume it, because a commit of readers is not logged. The owner can, since
-    // such a commit is withheld until the owner has it.
-    const bool is_unknown = is_presumed && parts.holds_only_locks() &&
-                            !parts.roles.is_owned_here() && !mutant(Mutant::reader_presumes_abort);
-    if (termination_.is_heuristic())
-        return check_heuristic(from, is_unknown ? outcome() : message.outcome, step);
+    if (termination_.is_heuristic()) return check_heuristic(from, message.outcome, step);
     if (termination_.is_mismatch())  // The coordinator resends a commit until it is acknowledged.
         return message.outcome == Outcome::committed && message.voter ? report_mismatch(step)
                                                                       : void();
     if (is_decided()) {
         // A late inquiry gets a presumed abort after all nodes have acknowledged a commit.
-        if (outcome() != message.outcome && !is_presumed && ending_ != Ending::lost)
-            step.alarm(kToldOtherwise);
+        if (outcome() != message.outcome && !is_presumed) step.alarm(kToldOtherwise);
         return;
     }
     if (parts.coordinator.awaits_register()) {
         if (is_register) on_register_decision(message.outcome, step);
         return;
     }
-    if (message.outcome == Outcome::committed)
-        return on_commit_decision(from, !message.needs_no_ack, step);
+    if (message.outcome == Outcome::committed) return on_commit_decision(from, step);
     // The owner's abort is final, because it has not requested commit. So is any abort while no
     // coordinator is named, because no node is prepared then. Other senders speak for themselves.
     const bool is_final = is_register || from.node == parts.roles.coordinator().node ||
                           from == parts.roles.owner() || !parts.roles.coordinator();
-    if (is_final && is_unknown && !parts.decides(step)) return drop(step);
     if (is_final || (!parts.decides(step) && !parts.participant.is_prepared()))
         return abort(message.cause, step, from);
     if (!parts.decides(step)) return request_outcome(step);
@@ -164,7 +156,7 @@ void Resolution::on_outcome(const NodeLife& from, const Ended& message, const Tu
     if (parts.roles.is_committing()) abort(parts.participant.doom(), step);
 }
 
-void Resolution::on_commit_decision(const NodeLife& from, bool needs_ack, const Turn& step) {
+void Resolution::on_commit_decision(const NodeLife& from, const Turn& step) {
     Parts& parts = step.parts;
     if (!parts.participant.has_voted() || parts.participant.vote() == Vote::abort ||
         parts.decides(step))
@@ -176,7 +168,7 @@ void Resolution::on_commit_decision(const NodeLife& from, bool needs_ack, const 
         if (is_relayed) return;  // A node that depends on the outcome believes only its source.
         if (parts.participant.is_prepared() && step.node.may_miss(parts.calls.incarnation()))
             step.alarm(kNotInCopy);
-        if (needs_ack) termination_.defer_ack(from.node, parts.roles.coordinator().node, step.node);
+        termination_.defer_ack(from.node, parts.roles.coordinator().node, step.node);
     }
     parts.calls.for_each_relay([&](const NodeLife& callee) {
         if (callee != from) step.out.send(callee.node, Ended{step.tid, Outcome::committed, {}}, {});

@@ -70,7 +70,7 @@ class Resolution {
   private:
     void apply_outcome(Outcome outcome, Cause cause, const Turn& step);
     void log_withheld_commit(const Turn& step);
-    void on_commit_decision(const NodeLife& from, bool needs_ack, const Turn& step);
+    void on_commit_decision(const NodeLife& from, const Turn& step);
     void drop(const Turn& step);
     static void abandon_callees(const Turn& step);
     void on_outcome_unknowable(const Turn& step);

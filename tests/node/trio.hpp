@@ -28,7 +28,7 @@ class Trio {
         random_.seed(seed);
         events = 0;
         promoted_at_ = promoted_at;
-        has_met_machine = has_requested_vote = has_parallel_calls = has_unlogged_commit = false;
+        has_met_machine = has_requested_vote = has_parallel_calls = false;
         Manager& owner = *sites_[0].manager;
         Branch& branch = owner.begin(kDeadline);
         tid_ = branch.tid;
@@ -55,9 +55,7 @@ class Trio {
         return std::exchange(trace_, {});
     }
 
-    bool reads_mostly = false;  // Set it before run().
     int events = 0;
-    bool has_unlogged_commit = false;
     bool has_met_machine = false, has_requested_vote = false, has_parallel_calls = false;
 
   private:
@@ -66,8 +64,6 @@ class Trio {
 
         void send(NodeId to, const commit::Message& message, uint64_t key) override {
             trio.has_requested_vote |= std::holds_alternative<commit::Prepare>(message);
-            const auto* const ended = std::get_if<commit::Ended>(&message);
-            trio.has_unlogged_commit |= ended != nullptr && ended->needs_no_ack;
             trio.note(describe(message) + " to " + text_of(to) + " key " + std::to_string(key));
             trio.packets_.emplace_back([this, to, message] {
                 trio.sites_[to.value - 1].manager->remote().receive(manager->life(), message,
@@ -131,10 +127,7 @@ class Trio {
         const std::string before = status_at(site);
         EXPECT_EQ(driver.targets().table.find_short(tid_) != nullptr, is_short);
         driver.promotion().promote(tid_);
-        // The machine forgets a commit of readers at once if it has no participant to notify.
-        const std::string after = status_at(site);
-        if (reads_mostly && after.empty() && before.starts_with("1 ended")) return;
-        EXPECT_EQ(before, after) << "after " << trace_.back();
+        EXPECT_EQ(before, status_at(site)) << "after " << trace_.back();
     }
     static std::string status_at(const Site& site) {
         std::ostringstream text;
@@ -183,7 +176,7 @@ class Trio {
         for (uint64_t count = random_() % 4; count > 0; --count) {
             Actor& actor = site.actors[random_() % (one_in(4) ? kRoles.size() : kWithRecords)];
             Work entered = must(actor.enter(tid_));
-            if (actor.keeps_records && (reads_mostly ? one_in(20) : !one_in(6)))
+            if (actor.keeps_records && !one_in(6))
                 must(entered.append(bytes_of(actor.pending[tid_] += "w")));
             if (one_in(80)) entered.doom();
             note(actor.name() + " works");
@@ -192,13 +185,12 @@ class Trio {
     std::optional<Vote> vote(Actor& actor, const Question& question) {
         note(actor.name() + (question.is_early() ? " votes early" : " votes"));
         if (question.is_early() && one_in(10)) return Vote::none;
-        if (actor.keeps_records && one_in(reads_mostly ? 40 : 2)) {
+        if (actor.keeps_records && one_in(2)) {
             const std::array records = {bytes_of(actor.pending[tid_] += "a")};
             must(question.attach(records));
             note("has attached");
         }
         Vote given = one_in(2) ? Vote::read_only : Vote::volatile_state;
-        if (reads_mostly && !one_in(8)) given = Vote::only_locks;
         if (actor.pending.contains(tid_)) given = Vote::recoverable;
         if (one_in(40)) given = static_cast<Vote>(random_() % 5);
         if (!one_in(20)) return given;

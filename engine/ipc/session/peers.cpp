@@ -301,8 +301,7 @@ void Peers::send(NodeId to, const commit::Message& message, uint64_t key) {
     Lock lock(mutex_);
     if (!core_) return;  // The manager repeats its messages to each node that it meets.
     if (const auto* const ended = std::get_if<commit::Ended>(&message);
-        ended != nullptr && (ended->outcome == Outcome::aborted || ended->needs_no_ack) &&
-        to.has_log())
+        ended != nullptr && ended->outcome == Outcome::aborted && to.has_log())
         perhaps_in_doubt_.insert(to);
     if (const Sessions::Met met = core_->met(to); met.is_ready) {
         const std::shared_ptr<Channel> channel = slots_.at(met.session)->channel;

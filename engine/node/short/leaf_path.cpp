@@ -153,7 +153,7 @@ bool LeafPath::collect_votes(Branch& branch, Reply& reply, Services called, Shar
             return false;
         }
         if (branch.is_short() && vote && is_usual_vote(to_, *vote, parts[i], is_early)) {
-            parts[i].path.vote = commit::counted_vote(vote->vote, is_early);
+            parts[i].path.vote = vote->vote;
             parts[i].path.has_answered = --missing > 0 || cast_vote(branch, reply);
             if (parts[i].path.has_answered) continue;
         }
@@ -177,7 +177,7 @@ bool LeafPath::cast_vote(Branch& branch, Reply& reply) const {
         if (!part.votes()) continue;
         if (part.path.vote == Vote::none) return branch.log_attached(to_.log).has_value();
         if (part.path.vote == Vote::recoverable) prepared.services.push_back(part.service);
-        strongest = std::max(strongest, commit::strength_of(part.path.vote));
+        strongest = std::max(strongest, part.path.vote);
     }
     reply.vote = strongest;
     LeafState& leaf = branch.leaf();
@@ -185,7 +185,6 @@ bool LeafPath::cast_vote(Branch& branch, Reply& reply) const {
     if (strongest == Vote::read_only)
         return !reply.has_one_phase && (!reply.call || reply.calls.first == reply.calls.last);
     if (strongest == Vote::volatile_state) {
-        reply.only_locks = branch.has_only_readers();
         leaf.is_prepared = true;
         return true;
     }
@@ -208,7 +207,6 @@ void LeafPath::fill_report(const Reply& reply, commit::Report& report) const {
     report.vote = reply.vote;
     report.released = reply.vote == Vote::read_only;
     report.told = reply.has_one_phase;
-    report.only_locks = reply.only_locks;
     commit::Edge& caller = report.heard.emplace_back();
     caller.node = reply.tid.birth;
     caller.calls.add(reply.calls);
@@ -262,7 +260,6 @@ bool LeafPath::take_commit(Branch& branch, const NodeLife& from,
         to_.outcomes.of(tid).add_logged(tid, *record, to_.log.pool().stream().low_water());
         branch.path.commit_record = record;
     }
-    branch.leaf().needs_no_ack = outcome.needs_no_ack;
     ++branch.cost.outcome.messages;
     branch.path.move_to(ShortState::Stage::committed);
     return true;
@@ -282,12 +279,10 @@ void LeafPath::apply_commit(Branch& branch, Services called) const {
         return driver_.run(std::move(actions), called);
     }
     const Lsn record = branch.path.commit_record.value_or(Lsn{});
-    if (!branch.leaf().needs_no_ack) {
-        const commit::Message ack = commit::Acknowledged{tid};
-        to_.acks.add(tid.birth.node, ack,
-                     commit::mutant(commit::Mutant::short_ack_early) ? Lsn{} : record);  // Rule 3.
-        to_.stats.of(tid).count_sent(ack);
-    }
+    const commit::Message ack = commit::Acknowledged{tid};
+    to_.acks.add(tid.birth.node, ack,
+                 commit::mutant(commit::Mutant::short_ack_early) ? Lsn{} : record);  // Rule 3.
+    to_.stats.of(tid).count_sent(ack);
     to_.stats.of(tid).count_outcome(Outcome::committed);
     to_.table.machine().of(tid).note_commit(tid, record);
     close(branch);

@@ -16,18 +16,6 @@ bool has_leaves(const Branch& branch) {
     return branch.is_root() && !branch.root().calls.reports().empty();
 }
 
-// `last` is a report that has not been merged yet, or null.
-bool are_all_readers(const Branch& branch, const commit::Report* last) {
-    const auto is_reader = [last](const commit::Report& leaf) {
-        return (last != nullptr && last->node == leaf.node ? *last : leaf).is_of_reader();
-    };
-    // A promotion replays the decision, so the machine's mutant must apply here too.
-    const bool ignores_leaves = commit::mutant(commit::Mutant::short_any_reader_suffices) ||
-                                commit::mutant(commit::Mutant::any_reader_suffices);
-    return (ignores_leaves || std::ranges::all_of(branch.root().calls.reports(), is_reader)) &&
-           branch.has_only_readers();
-}
-
 // The machine notifies the class `immediate` before the votes.
 bool can_finish_on_short_path(const Branch& branch, bool commit) {
     if (branch.is_root() && !(commit && branch.root().calls.has_only_leaves()))
@@ -131,8 +119,7 @@ bool OwnerPath::decide(Branch& branch, ShardLock& lock) const {
         lock.unlock();
         const auto vote = to_.participants.ask(request, gates_.of(request.tid));
         lock.lock();
-        if (vote) parts[i].path.vote = vote->vote;
-        needs_record |= parts[i].path.vote == Vote::recoverable;
+        needs_record |= vote && vote->vote == Vote::recoverable;
         if (!branch.is_short() || !vote || !is_usual_vote(to_, *vote, parts[i], false) ||
             (--missing == 0 && needs_record && !log_own_vote(branch))) {
             promotion_.promote(branch);
@@ -140,6 +127,7 @@ bool OwnerPath::decide(Branch& branch, ShardLock& lock) const {
             return false;
         }
         parts[i].path.has_answered = true;
+        parts[i].path.vote = vote->vote;
     }
     return true;
 }
@@ -153,8 +141,7 @@ bool OwnerPath::log_own_vote(Branch& branch) const {
         root.pending_acks.push_back({leaf.node, leaf.vote == Vote::recoverable});
         root.missing_votes += leaf.vote == Vote::none;
     }
-    if (root.missing_votes > 0) return branch.log_attached(to_.log).has_value();
-    return are_all_readers(branch, nullptr) || log_commit(branch);
+    return root.missing_votes == 0 ? log_commit(branch) : branch.log_attached(to_.log).has_value();
 }
 
 void OwnerPath::request_votes(Branch& branch) const {
@@ -188,7 +175,7 @@ bool OwnerPath::take_vote(Branch& branch, const NodeLife& from, const commit::Vo
     else if (report.vote != Vote::volatile_state)
         return false;
     if (root.missing_votes == 1 || commit::mutant(commit::Mutant::short_votes_not_awaited)) {
-        if (!are_all_readers(branch, &report) && !log_commit(branch)) return false;
+        if (!log_commit(branch)) return false;
         branch.path.move_to(Stage::committed);
         to_.outcomes.of(branch.tid).remember(branch.tid, Outcome::undecided);
     }
@@ -221,7 +208,7 @@ std::optional<End> OwnerPath::complete(Branch& branch, ShardLock& lock) const {
                is_distributed = has_leaves(branch);
     const Tid& tid = branch.tid;
     // After a failed force the machine forces again, and reports that the log has failed.
-    if (is_distributed ? !announce(branch, lock) : is_logged && !make_durable(branch, lock))
+    if (is_logged && !(is_distributed ? announce(branch, lock) : make_durable(branch, lock)))
         promotion_.promote(branch);
     if (!branch.is_short()) return {};
     if (const std::optional<ServiceId> last = notify_in_turn(to_, branch, lock)) {
@@ -236,12 +223,9 @@ std::optional<End> OwnerPath::complete(Branch& branch, ShardLock& lock) const {
         to_.stats.of(tid).count_force();
     }
     to_.outcomes.of(tid).remember(tid, end.outcome);
-    if (is_distributed) count_messages(branch, end.cost);
-    if (is_distributed && is_logged) {
-        branch.path.move_to(Stage::awaits_acks);
-        to_.timers.schedule_retry(branch.timers, TimerQueue::Retry::outcome);
+    if (is_distributed) {
+        await_acks(branch, end.cost);
     } else {
-        if (is_distributed) to_.table.machine().of(tid).note_commit_of_readers(tid);
         to_.stats.of(tid).count_outcome(end.outcome);
         to_.table.close_branch(branch);
     }
@@ -262,17 +246,16 @@ bool OwnerPath::make_durable(Branch& branch, ShardLock& lock) const {
 // The same with leaves. Their list does not change before the stage `awaits_acks`.
 bool OwnerPath::announce(Branch& branch, ShardLock& lock) const {
     const bool is_release_due = to_.log.is_release_due(branch.tid);
-    const std::optional<Lsn> record = branch.path.commit_record;
+    const Lsn record = branch.path.commit_record.value();
     RootState& root = branch.root();
     root.is_announced = true;
     lock.unlock();
-    const bool is_durable = !record || commit::mutant(commit::Mutant::short_outcome_early) ||
-                            force_record(to_, *record, is_release_due);
+    const bool is_durable = commit::mutant(commit::Mutant::short_outcome_early) ||
+                            force_record(to_, record, is_release_due);
     if (is_durable) {
         for (const commit::Debt& leaf : root.pending_acks)
-            to_.transport.send(
-                leaf.node.node,
-                commit::Ended{branch.tid, Outcome::committed, {}, leaf.node, !record}, 0);
+            to_.transport.send(leaf.node.node,
+                               commit::Ended{branch.tid, Outcome::committed, {}, leaf.node}, 0);
         to_.acks.send_durable();
     }
     lock.lock();
@@ -280,13 +263,15 @@ bool OwnerPath::announce(Branch& branch, ShardLock& lock) const {
     return is_durable;
 }
 
-void OwnerPath::count_messages(Branch& branch, Cost& cost) const {
+void OwnerPath::await_acks(Branch& branch, Cost& cost) const {
     for (size_t leaves = branch.root().pending_acks.size(); leaves > 0; --leaves) {
         ++cost.outcome.messages;
         to_.stats.of(branch.tid).count_sent(commit::Ended{});
     }
     cost.votes = branch.cost.votes;
     branch.cost = cost;
+    branch.path.move_to(Stage::awaits_acks);
+    to_.timers.schedule_retry(branch.timers, TimerQueue::Retry::outcome);
 }
 
 // Rule 4. If the log refuses the last record, a restart only resends the outcome.

@@ -9,8 +9,6 @@
 //      KeyValueStore learns of a local commit on a disk at once (COMMIT.md, "Early release").
 //   3. It is written only after every leaf has voted on all its calls.
 //   4. It is kept until every leaf has acknowledged it.
-// A transaction that has only readers needs neither a record nor acknowledgements. COMMIT.md has
-// the rules, under "Readers".
 //
 // Has no state of its own. The caller holds the mutex of the transaction's shard.
 #pragma once
@@ -56,7 +54,7 @@ class OwnerPath {
     bool log_commit(Branch& branch) const;
     bool make_durable(Branch& branch, ShardLock& lock) const;
     bool announce(Branch& branch, ShardLock& lock) const;
-    void count_messages(Branch& branch, Cost& cost) const;
+    void await_acks(Branch& branch, Cost& cost) const;
 
     const Stepper::Targets& to_;
     const Stepper& stepper_;

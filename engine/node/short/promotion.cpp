@@ -116,7 +116,7 @@ void Promotion::replay_leaf(Branch& branch, ShortState::Stage stage) const {
                of_vote);
     replay_votes(branch, of_vote, leaf.prepare_record);
     if (stage != Stage::committed) return;
-    const commit::Ended outcome{branch.tid, Outcome::committed, {}, to_.self(), leaf.needs_no_ack};
+    const commit::Ended outcome{branch.tid, Outcome::committed, {}, to_.self()};
     replay(branch, commit::Received{call.caller, outcome}, leaf.resumed.get(),
            branch.path.commit_record);
     replay_notifications(branch, leaf.resumed.get());

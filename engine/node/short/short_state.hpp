@@ -48,7 +48,7 @@ struct ShortState {
 
 struct RootState {
     commit::CallTracker calls;
-    commit::Debts pending_acks = {};  // Without a commit record, these leaves are only notified.
+    commit::Debts pending_acks = {};
     uint32_t missing_votes = 0;
     bool is_announced = false;  // The owner's thread sends the outcome, even after a promotion.
 };
@@ -61,7 +61,6 @@ struct LeafState {
     enum class Poll : uint8_t { none, early, requested } poll = Poll::none;
     bool is_prepared = false;  // A volatile vote has no record.
     std::optional<Lsn> prepare_record = {};
-    bool needs_no_ack = false;   // The commit has said so.
     bool has_withdrawn = false;  // It was prepared before the last call.
     // What the thread that calls the participants has yet to do after a promotion.
     std::unique_ptr<Actions> resumed = {};

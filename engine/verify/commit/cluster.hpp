@@ -126,8 +126,6 @@ class Cluster {
     std::set<NodeId> away_;
     // The alarms about heuristic mismatches, by the participant and the start of the text.
     std::set<std::pair<NodeId, std::string>> mismatches_, mismatches_reported_;
-    // An operator has decided these after a volatile vote, so a restart forgets their mismatches.
-    std::set<std::pair<NodeId, std::string>> volatile_decisions_;
     commit::DecisionRegister register_;
     Time register_away_until_;
     uint64_t crash_points_ = 0;

@@ -139,20 +139,6 @@ TEST_P(Membership, APeerThatIsRemovedBeforeItsLossIsNoticedLearnsOfAnAbort) {
     expect_shard_to_get("");
 }
 
-// Such a peer can inquire only if the coordinator opens a session.
-TEST_P(Membership, ARemovedPeerThatMayHaveMissedACommitOfReadersIsDialledAgain) {
-    Transaction reading = front_->node().begin();
-    const Attachment attached(reading.tid());
-    must(call(*front_, *shard_,
-              [&] { return shard_->store.lock(current_tid(), "key", LockMode::shared); }));
-    must(reading.commit());
-    EXPECT_EQ(reading.end().cost.forces(), 0U);
-    EXPECT_TRUE(soon([&] { return front_->rpc->remove_peer(address_of(kShard)).has_value(); }));
-    shard_.reset();
-    shard_ = start(kShard, {});
-    EXPECT_TRUE(soon([&] { return log_test::contains(shard_->notices(), "connected to node"); }));
-}
-
 TEST_P(Membership, ARemovedPeerLearnsOfAnAbort) {
     for (const bool restarts : {false, true}) {
         leave_shard_in_doubt(false);
