@@ -95,6 +95,7 @@ Report measure(Run& run, const BankOptions& options) {
     for (const bool has_hot_spot : {false, true}) {
         const std::string keys = has_hot_spot ? "hot spot" : "uniform";
         std::vector<Case> cases;
+        cases.reserve(systems.size());
         for (Clients& system : systems) cases.push_back(system.with_keys(has_hot_spot));
         const Samples samples = run.interleave(keys, cases, {options.round_count(), true});
         for (const Case& one : cases)

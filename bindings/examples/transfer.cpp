@@ -8,7 +8,7 @@ using namespace cinnabar;  // NOLINT(google-build-using-namespace)
 static Result<std::string> add(KeyValueStore& account, const Tid& tid, long amount) {
     const auto balance = account.get(tid, "balance", LockMode::exclusive);
     if (!balance) return fail(balance.error());
-    const std::string sum = std::to_string(std::stol(balance->value_or("100")) + amount);
+    std::string sum = std::to_string(std::stol(balance->value_or("100")) + amount);
     return account.put(tid, "balance", sum).map([&] { return sum; });
 }
 
