@@ -42,6 +42,7 @@ class BeingTold {
 
 std::optional<Vote> vote_from(int32_t vote) {
     if (vote == CNB_VOTE_NONE) return Vote::none;
+    if (vote == CNB_VOTE_ONLY_LOCKS) return Vote::only_locks;
     if (vote < CNB_VOTE_READ_ONLY || vote > CNB_VOTE_ABORT) return {};
     return static_cast<Vote>(vote);
 }

@@ -9,6 +9,9 @@
 // owner would be given a presumed abort. Such a commit is therefore withheld from all other nodes
 // and services until the owner has acknowledged it, or until it is logged after all.
 //
+// A transaction that has only readers, whose services hold at most locks, is not logged either. The
+// readers acknowledge it like any prepared node, so that none keeps its locks after a lost message.
+//
 // Every transaction has this part. It stays empty at a node that does not coordinate.
 #pragma once
 
@@ -62,6 +65,9 @@ class Coordinator {
 
     // The decision. Returns whether a node could ask for the outcome after a crash of this one.
     static bool must_be_durable(const Reports& reports, const NodeLife& self);
+    // Returns whether every node can do without the outcome, so that the commit needs no record
+    // although some have prepared.
+    static bool are_all_readers(const Reports& reports);
     // Returns the nodes that must acknowledge a commit: the prepared ones, and the owner's.
     static Debts required_acks(const Reports& reports, const NodeLife& owner, const NodeLife& self);
     // Appends and forces the decision, and returns the LSN that the outcome must wait for. Returns

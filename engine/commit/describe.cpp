@@ -95,6 +95,7 @@ std::string text(const Resolved& r) {
 std::string describe(const Report& report) {
     return text_of(report.node) + " " + std::string(name_of(report.vote)) + because(report.cause) +
            (report.released ? ", released" : "") + (report.told ? ", to be told" : "") +
+           (report.only_locks && report.vote == Vote::volatile_state ? ", only locks" : "") +
            edges_text("heard", report.heard) + edges_text("made", report.made);
 }
 

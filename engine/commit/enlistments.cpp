@@ -4,8 +4,20 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "commit/mutant.hpp"
 
 namespace cinnabar::commit {
+
+Vote counted_vote(Vote answer, bool early) {
+    const bool is_too_early =
+        answer == Vote::only_locks && early && !mutant(Mutant::reader_votes_early);
+    return is_too_early ? Vote::none : answer;
+}
+
+bool is_reader(ServiceClass role, Vote vote) {
+    if (role == ServiceClass::two_phase) return vote == Vote::read_only || vote == Vote::only_locks;
+    return role == ServiceClass::stateless || mutant(Mutant::listener_counts_as_reader);
+}
 
 Enlistments::Enlistments(const ServiceIds& prepared) {
     for (const ServiceId id : prepared)
@@ -68,7 +80,7 @@ Vote Enlistments::combined_vote() const {
         if (entry.role != ServiceClass::two_phase) continue;
         CNB_CHECK(!entry.is_active(), {"service", entry.id.value});
         if (entry.vote == Vote::none) return Vote::none;
-        strongest = std::max(strongest, entry.vote);
+        strongest = std::max(strongest, strength_of(entry.vote));
     }
     return strongest;
 }
@@ -118,6 +130,11 @@ bool Enlistments::has_one_phase() const {
     return std::ranges::any_of(entries_, [](const Entry& entry) {
         return entry.role != ServiceClass::stateless && entry.role != ServiceClass::two_phase;
     });
+}
+
+bool Enlistments::has_only_readers() const {
+    return std::ranges::all_of(
+        entries_, [](const Entry& entry) { return is_reader(entry.role, entry.vote); });
 }
 
 bool Enlistments::awaits_votes() const {

@@ -16,6 +16,17 @@
 
 namespace cinnabar::commit {
 
+// Returns what a service's answer counts as. A service that holds only locks is not ready for an
+// early vote: the transaction could go on to take locks elsewhere after a restart has dropped
+// these.
+Vote counted_vote(Vote answer, bool early);
+// Returns what a service's vote adds to that of its node.
+inline Vote strength_of(Vote vote) {
+    return vote == Vote::only_locks ? Vote::volatile_state : vote;
+}
+// Returns whether a service with this vote can do without the outcome.
+bool is_reader(ServiceClass role, Vote vote);
+
 class Enlistments {
   public:
     Enlistments() = default;
@@ -48,6 +59,7 @@ class Enlistments {
     bool has_two_phase() const;
     // A one-phase service does not vote, but is notified of the outcome.
     bool has_one_phase() const;
+    bool has_only_readers() const;
     bool awaits_votes() const;
     bool is_asked(ServiceId id, uint32_t request) const;
     bool is_stale(ServiceId id) const;

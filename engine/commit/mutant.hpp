@@ -63,9 +63,16 @@ namespace cinnabar::commit {
     X(store_checkpoint_omits_early) /* Rule 8. */  \
     X(store_commit_forgotten_early) /* Rule 9. */
 
+// These break the rules for readers in COMMIT.md, and need participants that vote `only_locks`.
+#define CNB_READER_MUTANTS(X)            \
+    X(reader_votes_early)  /* Rule 1. */ \
+    X(any_reader_suffices) /* Rule 2. */ \
+    X(listener_counts_as_reader)         \
+    X(reader_presumes_abort) /* Rule 4. */
+
 enum class Mutant : uint8_t {
 #define CNB_MUTANT(name) name,
-    CNB_COMMIT_MUTANTS(CNB_MUTANT) CNB_STORE_MUTANTS(CNB_MUTANT)
+    CNB_COMMIT_MUTANTS(CNB_MUTANT) CNB_STORE_MUTANTS(CNB_MUTANT) CNB_READER_MUTANTS(CNB_MUTANT)
 #undef CNB_MUTANT
 };
 

@@ -22,6 +22,7 @@ std::string_view name_of(Vote value) {
         case Vote::volatile_state: return "volatile";
         case Vote::recoverable: return "recoverable";
         case Vote::abort: return "abort";
+        case Vote::only_locks: return "only_locks";
     }
     return "?";
 }

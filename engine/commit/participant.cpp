@@ -34,6 +34,7 @@ bool Participant::collect_votes(Enlistments& services, const Step& step) {
 
 void Participant::on_service_vote(ServiceId id, Vote vote, bool is_overruled, Enlistments& services,
                                   const Step& step) {
+    vote = counted_vote(vote, early_);
     is_overruled |= vote == Vote::none && !may_defer(id, services);
     // A service that votes to abort has undone its work, so even a stale vote of that kind holds.
     if (vote == Vote::abort || is_overruled) veto(step.here(Reason::refused, id));

@@ -31,6 +31,9 @@ Report Parts::make_report(Outcome outcome, const Step& step) {
     const bool was_owner = !roles.is_owned_here() && roles.is_former_owner(step.node.self);
     const bool has_callees = !report.made.empty() && !mutant(Mutant::caller_released);
     report.told = services.has_one_phase() || has_callees || was_owner;
+    const bool awaits_notice =
+        report.vote == Vote::volatile_state || (report.vote == Vote::read_only && report.told);
+    report.only_locks = awaits_notice && services.has_only_readers();
     report.released =
         outcome == Outcome::aborted || (participant.vote() == Vote::read_only && !report.told &&
                                         !roles.is_owned_here() && !decides(step));

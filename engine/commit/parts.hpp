@@ -33,6 +33,11 @@ struct Parts {
     }
     bool is_in_doubt() const;
     bool awaits_end() const;
+    // Returns whether this node is prepared only because its services hold locks.
+    bool holds_only_locks() const {
+        return participant.is_prepared() && participant.vote() == Vote::volatile_state &&
+               services.has_only_readers();
+    }
     Debts required_acks(const Step& step) const;
 
     // `outcome` is what this node knows so far.

@@ -131,13 +131,19 @@ void Resolution::on_outcome(const NodeLife& from, const Ended& message, const Tu
     if (is_presumed && parts.participant.is_prepared() && is_register &&
         !step.node.self.node.has_log())
         return on_answer(from, Answer::forgotten, step);
-    if (termination_.is_heuristic()) return check_heuristic(from, message.outcome, step);
+    // Nor can a reader presume it, because a commit of readers is not logged. The owner can, since
+    // such a commit is withheld until the owner has it.
+    const bool is_unknown = is_presumed && parts.holds_only_locks() &&
+                            !parts.roles.is_owned_here() && !mutant(Mutant::reader_presumes_abort);
+    if (termination_.is_heuristic())
+        return check_heuristic(from, is_unknown ? outcome() : message.outcome, step);
     if (termination_.is_mismatch())  // The coordinator resends a commit until it is acknowledged.
         return message.outcome == Outcome::committed && message.voter ? report_mismatch(step)
                                                                       : void();
     if (is_decided()) {
         // A late inquiry gets a presumed abort after all nodes have acknowledged a commit.
-        if (outcome() != message.outcome && !is_presumed) step.alarm(kToldOtherwise);
+        if (outcome() != message.outcome && !is_presumed && ending_ != Ending::lost)
+            step.alarm(kToldOtherwise);
         return;
     }
     if (parts.coordinator.awaits_register()) {
@@ -149,6 +155,7 @@ void Resolution::on_outcome(const NodeLife& from, const Ended& message, const Tu
     // coordinator is named, because no node is prepared then. Other senders speak for themselves.
     const bool is_final = is_register || from.node == parts.roles.coordinator().node ||
                           from == parts.roles.owner() || !parts.roles.coordinator();
+    if (is_final && is_unknown && !parts.decides(step)) return drop(step);
     if (is_final || (!parts.decides(step) && !parts.participant.is_prepared()))
         return abort(message.cause, step, from);
     if (!parts.decides(step)) return request_outcome(step);

@@ -62,6 +62,12 @@ class Transaction {
     const Parts& parts() const { return parts_; }
     const Tid& tid() const { return tid_; }
     Outcome outcome() const { return resolution_.outcome(); }
+    // The same for counters and Node::outcome. A reader that has missed the outcome has none.
+    Outcome known_outcome() const {
+        const bool has_missed_it =
+            resolution_.ending() == Ending::lost && parts_.holds_only_locks();
+        return has_missed_it ? Outcome::undecided : outcome();
+    }
     const Cause& cause() const { return resolution_.decision().cause; }
     const NodeLife& coordinator() const { return parts_.roles.coordinator(); }
     const NodeLife& owner() const { return parts_.roles.owner(); }

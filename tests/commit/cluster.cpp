@@ -310,7 +310,9 @@ void Cluster::visit(Node& node, const Work& work) {
 }
 
 void Cluster::leave_item(Node& node, const Work& work) {
-    if (work.role != ServiceClass::two_phase || work.vote <= Vote::read_only) return;
+    if (work.role != ServiceClass::two_phase || work.vote <= Vote::read_only ||
+        work.vote == Vote::only_locks)
+        return;
     node.items[tid_].insert(++items_made_);
     made_[number_of(node.life.node)].insert(items_made_);
 }

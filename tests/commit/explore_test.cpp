@@ -91,6 +91,8 @@ void PrintTo(const Case& one, std::ostream* out) {
     *out << one.name;
 }
 
+constexpr Vote kLocks = Vote::only_locks;
+
 std::vector<Case> cases() {
     const Work leaf{3, kRecoverable, kEarly}, asked{2};
     const Work chain{2, kRecoverable, kEarly, ServiceClass::two_phase, {leaf}};
@@ -112,7 +114,18 @@ std::vector<Case> cases() {
                     .heirs = {heir}};
     };
     const Faults restored{.restores = 1}, restored_and_cut{.cuts = 1, .restores = 1};
+    const Work reader{2, kLocks, kEarly}, far_reader{3, kLocks, kEarly};
+    const Work readers{2, kLocks, kEarly, ServiceClass::two_phase, {far_reader}};
     return {
+        {"ReadersTwoCrashes", {{}, owner({reader}, kLocks)}, two_crashes, 1500},
+        {"ReadersCut", {{}, owner({reader}, kLocks)}, cut, 300},
+        {"ReadersNetwork", {{}, owner({reader}, kLocks)}, network, 25},
+        {"NestedReadersCrash", {{}, owner({readers})}, crash, 10000},
+        {"NestedReadersCut", {{}, owner({readers})}, cut, 10000},
+        {"ReadersOfAClientCrash", {{1}, owner({readers}, kLocks)}, crash, 4000},
+        {"ReadersOfAClientCut", {{1}, owner({readers}, kLocks)}, cut, 8000},
+        {"RegisteredReadersCrash", registered({reader}, kLocks), crash, 200},
+        {"RegisteredReadersCut", registered({reader}, kLocks), cut, 500},
         {"AskedRestored", {{}, owner({asked})}, restored_and_cut, 5000},
         {"EarlyRestored", {{}, owner({{2, kRecoverable, kEarly}})}, restored_and_cut, 5000},
         {"ChainRestored", {{}, owner({chain})}, restored, 10000},
@@ -171,6 +184,9 @@ struct RandomPlan {
                 service.role = ServiceClass(random() % 4);
                 service.vote = kReadOnly;
             }
+            // In a quarter of the plans, most participants that would prepare hold only locks.
+            const bool prepares = service.vote != kReadOnly && service.vote != Vote::abort;
+            if (seed % 4 == 0 && prepares && random() % 8 != 0) service.vote = kLocks;
             services.push_back(service);
         }
         plan.work = services.front();

@@ -49,8 +49,8 @@ Work parse_work(const std::string& line, Plan& plan) {
         } else if (word == "joined") {  // `join 2 0`: 2 makes the first of these while it votes
         } else {
             bool known = false;
-            for (const Vote vote :
-                 {Vote::read_only, Vote::volatile_state, Vote::recoverable, Vote::abort})
+            for (const Vote vote : {Vote::read_only, Vote::volatile_state, Vote::recoverable,
+                                    Vote::abort, Vote::only_locks})
                 if (name_of(vote) == word) work.vote = vote, known = true;
             for (const ServiceClass role : {ServiceClass::stateless, ServiceClass::immediate,
                                             ServiceClass::standard, ServiceClass::delayed})

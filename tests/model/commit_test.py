@@ -12,6 +12,7 @@ BROKEN = {
     "covered_calls.pml": ("CALLS_NOT_COMPARED", "RESTART_NOT_NOTICED", "VOTE_STAYS_VALID",
                           "FORMER_OWNER_FORGOTTEN"),
     "reader_between.pml": ("CALLER_RELEASED",),
+    "readers.pml": ("READER_VOTES_EARLY", "READER_PRESUMES_ABORT", "ANY_READER_SUFFICES"),
     "forgotten.pml": ("FORGOTTEN_MEANS_ABORTED",),
     "register.pml": ("TOLD_UNDECIDED", "ABORT_NOT_KEPT", "DEBTS_FORGOTTEN"),
 }

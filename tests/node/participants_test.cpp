@@ -69,6 +69,7 @@ TEST_P(ParticipantsTest, OverrulesAVoteThatContradictsTheRecords) {
     EXPECT_EQ(check(with_log, Vote::read_only, false), "accepted");
     EXPECT_EQ(check(with_log, Vote::read_only, true), "alarm");
     EXPECT_EQ(check(with_log, Vote::volatile_state, true), "alarm");
+    EXPECT_EQ(check(with_log, Vote::only_locks, true), "alarm");
     EXPECT_EQ(check(with_log, Vote::none, false), "alarm");
     EXPECT_EQ(check(with_log, Vote::none, false, true), "accepted");
     EXPECT_EQ(check(with_log, Vote::abort, true), "overruled");

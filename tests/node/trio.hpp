@@ -28,7 +28,7 @@ class Trio {
         random_.seed(seed);
         events = 0;
         promoted_at_ = promoted_at;
-        has_met_machine = has_requested_vote = has_parallel_calls = false;
+        has_met_machine = has_requested_vote = has_parallel_calls = has_unlogged_commit = false;
         Manager& owner = *sites_[0].manager;
         Branch& branch = owner.begin(kDeadline);
         tid_ = branch.tid;
@@ -42,6 +42,8 @@ class Trio {
         must(owner.finish(branch, !one_in(12), [&](const End& end) {
             // The owner may learn of an abort before or after the others.
             if (end.outcome == Outcome::committed) trace_.emplace_back("the owner learns it");
+            has_unlogged_commit = end.outcome == Outcome::committed && end.cost.forces() == 0 &&
+                                  end.cost.outcome.messages > 0;
             result = std::string(name_of(end.outcome)) + " " + text_of(end.cause) + " " +
                      std::to_string(end.cost.forces()) + " " + std::to_string(end.cost.messages());
         }));
@@ -55,7 +57,9 @@ class Trio {
         return std::exchange(trace_, {});
     }
 
+    bool reads_mostly = false;  // Set it before run().
     int events = 0;
+    bool has_unlogged_commit = false;
     bool has_met_machine = false, has_requested_vote = false, has_parallel_calls = false;
 
   private:
@@ -176,7 +180,7 @@ class Trio {
         for (uint64_t count = random_() % 4; count > 0; --count) {
             Actor& actor = site.actors[random_() % (one_in(4) ? kRoles.size() : kWithRecords)];
             Work entered = must(actor.enter(tid_));
-            if (actor.keeps_records && !one_in(6))
+            if (actor.keeps_records && (reads_mostly ? one_in(20) : !one_in(6)))
                 must(entered.append(bytes_of(actor.pending[tid_] += "w")));
             if (one_in(80)) entered.doom();
             note(actor.name() + " works");
@@ -185,12 +189,13 @@ class Trio {
     std::optional<Vote> vote(Actor& actor, const Question& question) {
         note(actor.name() + (question.is_early() ? " votes early" : " votes"));
         if (question.is_early() && one_in(10)) return Vote::none;
-        if (actor.keeps_records && one_in(2)) {
+        if (actor.keeps_records && one_in(reads_mostly ? 40 : 2)) {
             const std::array records = {bytes_of(actor.pending[tid_] += "a")};
             must(question.attach(records));
             note("has attached");
         }
         Vote given = one_in(2) ? Vote::read_only : Vote::volatile_state;
+        if (reads_mostly && !one_in(8)) given = Vote::only_locks;
         if (actor.pending.contains(tid_)) given = Vote::recoverable;
         if (one_in(40)) given = static_cast<Vote>(random_() % 5);
         if (!one_in(20)) return given;

@@ -40,7 +40,7 @@ extern "C" {
 
 // --- versions, errors, handles ------------------------------------------------------------------
 
-#define CNB_ABI_VERSION 17
+#define CNB_ABI_VERSION 18
 // Of the library that runs: it has all that a header of this version or an earlier one names.
 uint32_t cnb_abi_version(void);
 const char* cnb_version(void);  // such as "0.3.0"
@@ -400,8 +400,9 @@ enum {
     CNB_VOTE_VOLATILE,
     CNB_VOTE_RECOVERABLE,
     CNB_VOTE_ABORT,
-    CNB_VOTE_LATER,  // by cnb_question_answer
-    CNB_VOTE_NONE,   // It defers an early vote. Since ABI version 15.
+    CNB_VOTE_LATER,       // by cnb_question_answer
+    CNB_VOTE_NONE,        // It defers an early vote. Since ABI version 15.
+    CNB_VOTE_ONLY_LOCKS,  // Since ABI version 18.
 };
 enum { CNB_UNDECIDED, CNB_COMMITTED, CNB_ABORTED };
 enum { CNB_ENDING_BEGINS, CNB_ENDING_COMMITTED, CNB_ENDING_ABORTED, CNB_ENDING_LOST };

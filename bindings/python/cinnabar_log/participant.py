@@ -42,6 +42,7 @@ class Vote(enum.Enum):
     ABORT = 4
     LATER = 5        #: by Question.answer
     NONE = 6         #: It defers an early vote, and is asked again.
+    ONLY_LOCKS = 7   #: As VOLATILE, but it only releases locks, so the outcome need not be logged.
 
 
 class Outcome(enum.Enum):

@@ -17,6 +17,7 @@
 // while a transaction has asked for a range of keys in it. A request in a handler also takes one of
 // its node's mutexes for turns.
 // Durability. Locks are in memory. The participant logs them, and calls restore() in its recovery.
+// If a transaction has only read, the participant votes Vote::only_locks, and logs nothing.
 #pragma once
 
 #include <chrono>

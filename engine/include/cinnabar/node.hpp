@@ -143,10 +143,10 @@ class Question {
   public:
     const Tid& tid() const { return tid_; }
     // Is it asked when a call from another node is through, and not yet at the end? Then
-    // `Vote::none` is an answer too: it is asked again. A vote now saves two messages. Who holds
-    // locks for a reader answers `none`: the transaction may read on elsewhere. It gives them up at
-    // the end (Node::on_end), and not when it votes: a call that its caller has given up may still
-    // read somewhere.
+    // `Vote::none` is an answer too: it is asked again. A vote now saves two messages. A service
+    // with read locks answers `none` or `only_locks`: the transaction may read on elsewhere. It
+    // releases them at the end, and not when it votes: a call that its caller has given up may
+    // still read somewhere.
     bool is_early() const { return early_; }
 
     // Appends a record before the vote, as Work::append: for services that write nothing until they
@@ -489,8 +489,8 @@ class Node {
 
     // What has become of a transaction of this node: for who heard `undecided`, or was killed in
     // commit(). `undecided`: it is still not known. The last few thousand ends are remembered;
-    // after a restart, commits alone, as far as the log reaches back. Errors: not_found (it was
-    // killed before it committed, or ended too long ago; an operator has decided for this node).
+    // after a restart, logged commits alone, as far as the log reaches back. Errors: not_found (it
+    // was killed before it committed, or ended too long ago; an operator decided for this node).
     Result<Outcome> outcome(const Tid& tid);
 
     // For operators (engine/doc/OPERATING.md). Both look at every transaction, under the node's

@@ -22,13 +22,18 @@ enum class ServiceClass : uint8_t {
     two_phase,  // votes, and is told the outcome if its vote depends on it
 };
 
-// In order of strength: a node's vote is the strongest of its services'.
+// Up to `abort` they are in order of strength: a node's vote is the strongest of its services'.
 enum class Vote : uint8_t {
     none,            // not asked yet, or asked on a reply and not ready
     read_only,       // whatever the outcome is: nothing to undo, nothing to keep
     volatile_state,  // must hear the outcome; has nothing that would survive a crash
     recoverable,     // can go either way, also after a crash
     abort,           // will not keep its part
+    // As `volatile_state`, for a participant that only releases locks at the end, whatever the
+    // outcome is. If no participant of a transaction needs more, its commit is not logged. After a
+    // failure, Service::end may therefore receive `lost` in place of the outcome. As an early vote
+    // it counts as `none`, because the transaction may still take locks elsewhere.
+    only_locks,
 };
 
 // May a node vote on the reply to a call, before it is asked? It saves two messages, and a force of

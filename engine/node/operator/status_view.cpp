@@ -22,7 +22,7 @@ Vote own_vote(const Branch& branch) {
     for (const Participation& part : branch.participations) {
         if (!part.votes()) continue;
         if (!part.path.has_answered || part.path.vote == Vote::none) return Vote::none;
-        strongest = std::max(strongest, part.path.vote);
+        strongest = std::max(strongest, commit::strength_of(part.path.vote));
     }
     return strongest;
 }
@@ -140,7 +140,7 @@ TransactionState StatusView::state_in_machine(const commit::Transaction& transac
 void StatusView::describe_in_machine(const commit::Transaction& transaction,
                                      TransactionStatus& status) const {
     const bool is_open = transaction.outcome() == Outcome::undecided;
-    status.outcome = transaction.outcome();
+    status.outcome = transaction.known_outcome();
     status.cause = is_open ? transaction.parts().participant.doom() : transaction.cause();
     status.owner = transaction.owner().node;
     status.coordinator = transaction.coordinator().node;

@@ -185,7 +185,8 @@ std::optional<std::string> Participants::check_vote(commit::VoteGiven& vote, boo
     if (vote.vote == Vote::none && !vote.is_overruled && !may_defer) fault = "gave no vote";
     if (vote.vote == Vote::recoverable && !is_recoverable)
         fault = "voted recoverable but keeps no records";
-    if ((vote.vote == Vote::read_only || vote.vote == Vote::volatile_state) && has_records)
+    if (has_records &&
+        (vote.vote == Vote::read_only || commit::strength_of(vote.vote) == Vote::volatile_state))
         fault = "wrote records but did not vote recoverable";
     // A participant with records undoes its work only in end(), so it is notified even if it votes
     // to abort. Calls may arrive while it votes, and it would be unclear which records it had

@@ -31,7 +31,7 @@ void vote_when_durable(const Service& service, const Question& question, Lsn lsn
         Result<void> forced = manager.node_log().force(lsn);
         if (commit::mutant(commit::Mutant::store_vote_ignores_failure)) forced = {};
         if (!forced) manager.explain_abort(question.tid(), forced.error());
-        manager.answer(Manager::vote_on(question, forced ? Vote::volatile_state : Vote::abort),
+        manager.answer(Manager::vote_on(question, forced ? Vote::only_locks : Vote::abort),
                        Services::without_waiting);
     });
 }

@@ -32,7 +32,7 @@ class StoreHooks {
 // Service::force without a thread (cinnabar/wait.hpp).
 Result<PendingWait> force_async(const Service& service, Lsn lsn,
                                 std::function<void(Result<void>)> done);
-// Answers `volatile_state` when the record is durable, or `abort` if the force fails.
+// Answers `only_locks` when the record is durable, or `abort` if the force fails.
 void vote_when_durable(const Service& service, const Question& question, Lsn lsn);
 
 }  // namespace cinnabar::node

@@ -153,7 +153,7 @@ bool LeafPath::collect_votes(Branch& branch, Reply& reply, Services called, Shar
             return false;
         }
         if (branch.is_short() && vote && is_usual_vote(to_, *vote, parts[i], is_early)) {
-            parts[i].path.vote = vote->vote;
+            parts[i].path.vote = commit::counted_vote(vote->vote, is_early);
             parts[i].path.has_answered = --missing > 0 || cast_vote(branch, reply);
             if (parts[i].path.has_answered) continue;
         }
@@ -177,7 +177,7 @@ bool LeafPath::cast_vote(Branch& branch, Reply& reply) const {
         if (!part.votes()) continue;
         if (part.path.vote == Vote::none) return branch.log_attached(to_.log).has_value();
         if (part.path.vote == Vote::recoverable) prepared.services.push_back(part.service);
-        strongest = std::max(strongest, part.path.vote);
+        strongest = std::max(strongest, commit::strength_of(part.path.vote));
     }
     reply.vote = strongest;
     LeafState& leaf = branch.leaf();
@@ -185,6 +185,7 @@ bool LeafPath::cast_vote(Branch& branch, Reply& reply) const {
     if (strongest == Vote::read_only)
         return !reply.has_one_phase && (!reply.call || reply.calls.first == reply.calls.last);
     if (strongest == Vote::volatile_state) {
+        reply.only_locks = branch.has_only_readers();
         leaf.is_prepared = true;
         return true;
     }
@@ -207,6 +208,7 @@ void LeafPath::fill_report(const Reply& reply, commit::Report& report) const {
     report.vote = reply.vote;
     report.released = reply.vote == Vote::read_only;
     report.told = reply.has_one_phase;
+    report.only_locks = reply.only_locks;
     commit::Edge& caller = report.heard.emplace_back();
     caller.node = reply.tid.birth;
     caller.calls.add(reply.calls);

@@ -45,6 +45,7 @@ class LeafPath {
         uint32_t serial = 0;
         Vote vote = Vote::none;
         bool has_one_phase = false;
+        bool only_locks = false;
     };
 
     bool is_from_root(const commit::CallTag& call) const;

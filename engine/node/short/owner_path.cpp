@@ -16,6 +16,17 @@ bool has_leaves(const Branch& branch) {
     return branch.is_root() && !branch.root().calls.reports().empty();
 }
 
+// `last` is a report that has not been merged yet, or null.
+bool are_all_readers(const Branch& branch, const commit::Report* last) {
+    const auto is_reader = [last](const commit::Report& leaf) {
+        return (last != nullptr && last->node == leaf.node ? *last : leaf).is_of_reader();
+    };
+    // A promotion replays the decision, so the machine's mutant must apply here too.
+    const bool ignores_leaves = commit::mutant(commit::Mutant::any_reader_suffices);
+    return (ignores_leaves || std::ranges::all_of(branch.root().calls.reports(), is_reader)) &&
+           branch.has_only_readers();
+}
+
 // The machine notifies the class `immediate` before the votes.
 bool can_finish_on_short_path(const Branch& branch, bool commit) {
     if (branch.is_root() && !(commit && branch.root().calls.has_only_leaves()))
@@ -119,7 +130,8 @@ bool OwnerPath::decide(Branch& branch, ShardLock& lock) const {
         lock.unlock();
         const auto vote = to_.participants.ask(request, gates_.of(request.tid));
         lock.lock();
-        needs_record |= vote && vote->vote == Vote::recoverable;
+        if (vote) parts[i].path.vote = vote->vote;
+        needs_record |= parts[i].path.vote == Vote::recoverable;
         if (!branch.is_short() || !vote || !is_usual_vote(to_, *vote, parts[i], false) ||
             (--missing == 0 && needs_record && !log_own_vote(branch))) {
             promotion_.promote(branch);
@@ -127,7 +139,6 @@ bool OwnerPath::decide(Branch& branch, ShardLock& lock) const {
             return false;
         }
         parts[i].path.has_answered = true;
-        parts[i].path.vote = vote->vote;
     }
     return true;
 }
@@ -141,7 +152,8 @@ bool OwnerPath::log_own_vote(Branch& branch) const {
         root.pending_acks.push_back({leaf.node, leaf.vote == Vote::recoverable});
         root.missing_votes += leaf.vote == Vote::none;
     }
-    return root.missing_votes == 0 ? log_commit(branch) : branch.log_attached(to_.log).has_value();
+    if (root.missing_votes > 0) return branch.log_attached(to_.log).has_value();
+    return are_all_readers(branch, nullptr) || log_commit(branch);
 }
 
 void OwnerPath::request_votes(Branch& branch) const {
@@ -175,7 +187,7 @@ bool OwnerPath::take_vote(Branch& branch, const NodeLife& from, const commit::Vo
     else if (report.vote != Vote::volatile_state)
         return false;
     if (root.missing_votes == 1 || commit::mutant(commit::Mutant::short_votes_not_awaited)) {
-        if (!log_commit(branch)) return false;
+        if (!are_all_readers(branch, &report) && !log_commit(branch)) return false;
         branch.path.move_to(Stage::committed);
         to_.outcomes.of(branch.tid).remember(branch.tid, Outcome::undecided);
     }
@@ -208,7 +220,7 @@ std::optional<End> OwnerPath::complete(Branch& branch, ShardLock& lock) const {
                is_distributed = has_leaves(branch);
     const Tid& tid = branch.tid;
     // After a failed force the machine forces again, and reports that the log has failed.
-    if (is_logged && !(is_distributed ? announce(branch, lock) : make_durable(branch, lock)))
+    if (is_distributed ? !announce(branch, lock) : is_logged && !make_durable(branch, lock))
         promotion_.promote(branch);
     if (!branch.is_short()) return {};
     if (const std::optional<ServiceId> last = notify_in_turn(to_, branch, lock)) {
@@ -246,12 +258,12 @@ bool OwnerPath::make_durable(Branch& branch, ShardLock& lock) const {
 // The same with leaves. Their list does not change before the stage `awaits_acks`.
 bool OwnerPath::announce(Branch& branch, ShardLock& lock) const {
     const bool is_release_due = to_.log.is_release_due(branch.tid);
-    const Lsn record = branch.path.commit_record.value();
+    const std::optional<Lsn> record = branch.path.commit_record;
     RootState& root = branch.root();
     root.is_announced = true;
     lock.unlock();
-    const bool is_durable = commit::mutant(commit::Mutant::short_outcome_early) ||
-                            force_record(to_, record, is_release_due);
+    const bool is_durable = !record || commit::mutant(commit::Mutant::short_outcome_early) ||
+                            force_record(to_, *record, is_release_due);
     if (is_durable) {
         for (const commit::Debt& leaf : root.pending_acks)
             to_.transport.send(leaf.node.node,
@@ -287,7 +299,7 @@ bool OwnerPath::take_ack(Branch& branch, const NodeLife& from,
     if (!pending.empty() && !commit::mutant(commit::Mutant::short_acks_not_awaited) &&
         !commit::mutant(commit::Mutant::debts_forgotten))
         return true;
-    to_.log.append(commit::Forgotten{ack.tid});
+    if (branch.path.commit_record) to_.log.append(commit::Forgotten{ack.tid});
     to_.stats.of(ack.tid).count_outcome(Outcome::committed);
     to_.table.machine().of(ack.tid).note_commit(ack.tid, {});
     to_.log.forget(ack.tid);

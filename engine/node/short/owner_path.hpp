@@ -9,6 +9,7 @@
 //      KeyValueStore learns of a local commit on a disk at once (COMMIT.md, "Early release").
 //   3. It is written only after every leaf has voted on all its calls.
 //   4. It is kept until every leaf has acknowledged it.
+// A transaction that has only readers needs no record (COMMIT.md, "Readers").
 //
 // Has no state of its own. The caller holds the mutex of the transaction's shard.
 #pragma once

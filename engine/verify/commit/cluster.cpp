@@ -206,7 +206,9 @@ void Cluster::check() {
     const bool is_history_whole = !counts_.paths.contains("an operator decides") &&
                                   !counts_.paths.contains("writes off a node") &&
                                   !counts_.paths.contains("a pool is restored");
-    if (is_history_whole) truth_.compare_reads();
+    if (!is_history_whole) return;
+    truth_.compare_reads();
+    if (scenario_.services.declares_locks) truth_.check_serial_order();
 }
 
 void Cluster::forget_mismatches() {
@@ -292,6 +294,10 @@ void Cluster::send(Member& from, NodeId name, const commit::Message& message, ui
     ++counts_.messages;
     if (const auto* answer = std::get_if<commit::Unanswered>(&message))
         take("answers " + std::string(commit::name_of(answer->answer)));
+    if (const auto* voted = std::get_if<commit::Voted>(&message))
+        for (const commit::Report& report : voted->reports)
+            if (report.only_locks && report.vote == Vote::volatile_state)
+                votes_of_readers_.emplace(name, voted->tid);
     network_->send(from, name, message, key);
 }
 
@@ -302,6 +308,7 @@ void Cluster::begin(const Planned& planned) {
     if (!owner.is_up()) return;
     const Tid tid = owner.begin(planned.deadline);
     say(owner, tid, "begins");
+    truth_.begin(tid);
     do_job(owner, tid, planned.job, [this, &owner, &planned, tid] { end(owner, planned, tid); });
 }
 
@@ -404,7 +411,8 @@ void Cluster::hear_alarm(Member& member, const std::string& what) {
         mismatches_reported_.emplace(reporter, subject);
         return;
     }
-    if (says("an operator decided against") && member.has_log())
+    if (says("an operator decided against") && member.has_log() &&
+        !volatile_decisions_.contains({member.id(), subject}))
         mismatches_.emplace(member.id(), subject);
     const bool is_damage = truth_.hear_of_damage(member.id(), what);
     if (!says("an operator decided") && !(is_damage && says("contradicts an earlier")))
@@ -443,6 +451,10 @@ void Cluster::finish(Member& member, const Tid& tid, const End& end) {
     if (end.outcome == Outcome::undecided && end.cause.reason != Reason::deadline &&
         !may_lose_outcomes() && !member.has_failed_sync())
         return fail(member, tid, "reports 'undecided' to the owner before the deadline");
+    if (end.outcome == Outcome::committed && end.cost.forces() == 0 && !scenario_.registers &&
+        votes_of_readers_.contains({member.id(), tid}))
+        take("readers commit without a record");
+    if (end.outcome == Outcome::committed) truth_.report_commit(tid);
     if (end.outcome == Outcome::committed) hear(member, tid, Ending::committed);
     if (end.outcome == Outcome::aborted) hear(member, tid, Ending::aborted);
 }

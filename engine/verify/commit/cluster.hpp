@@ -126,6 +126,9 @@ class Cluster {
     std::set<NodeId> away_;
     // The alarms about heuristic mismatches, by the participant and the start of the text.
     std::set<std::pair<NodeId, std::string>> mismatches_, mismatches_reported_;
+    // An operator has decided these after a volatile vote, so a restart forgets their mismatches.
+    std::set<std::pair<NodeId, std::string>> volatile_decisions_;
+    std::set<std::pair<NodeId, Tid>> votes_of_readers_;  // By the node that they were sent to.
     commit::DecisionRegister register_;
     Time register_away_until_;
     uint64_t crash_points_ = 0;

@@ -35,11 +35,18 @@ bool Ledger::is_read_by_others(const Tid& tid, List list) const {
     });
 }
 
+void Ledger::begin_reading(const Tid& tid) {
+    if (!around_.declares_locks) return around_.at_end(tid, [this, tid] { read_.erase(tid); });
+    if (!around_.draws_listener()) return;
+    listened_.insert(tid);
+    around_.at_end(tid, [] {});
+}
+
 std::optional<Items> Ledger::read(const Tid& tid, List list) {
     if (is_written_by_others(tid, list)) return {};
     const auto work = enter(tid);
     if (!work) return {};
-    if (!read_.contains(tid)) around_.at_end(tid, [this, tid] { read_.erase(tid); });
+    if (!read_.contains(tid)) begin_reading(tid);
     read_[tid].insert(list);
     Items items;
     for (const ItemsByTid* there : {&kept_, &open_})
@@ -103,6 +110,8 @@ std::optional<Vote> Ledger::vote(const Question& question) {
     const Vote vote = around_.vote(question.is_early());
     if (vote == Vote::abort && !keeps_records_) open_.erase(tid);
     if (vote != Vote::none && vote != Vote::abort && read_.contains(tid)) {
+        // The node itself must defer this vote if it is early.
+        if (around_.declares_locks && !open_.contains(tid)) return Vote::only_locks;
         // It may read on elsewhere, and no lock on what was read survives a restart.
         if (question.is_early() && !around_.unlocks_early) return Vote::none;
         if (around_.unlocks_early) read_.erase(tid);
@@ -123,6 +132,10 @@ void Ledger::compare_with_log(const Tid& tid) {
 }
 
 void Ledger::end(const Tid& tid, Ending how) {
+    const bool has_listener = listened_.erase(tid) != 0;
+    const bool has_locks = around_.declares_locks && read_.erase(tid) != 0;
+    if (how == Ending::lost && has_locks && !open_.contains(tid) && !has_listener)
+        return around_.miss_outcome(tid);
     if (keeps_records_) compare_with_log(tid);
     if (how == Ending::committed) kept_[tid] = open_[tid];
     open_.erase(tid);

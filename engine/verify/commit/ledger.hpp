@@ -20,6 +20,9 @@ class Ledger final : public Service {
         std::function<void(const Tid&, const std::string&)> complain;
         // Has something done when the transaction ends.
         std::function<void(const Tid&, std::function<void()>)> at_end;
+        std::function<bool()> draws_listener;
+        std::function<void(const Tid&)> miss_outcome;  // A reader was notified of `lost`.
+        bool declares_locks = false;
         bool unlocks_early = false;
         size_t record_bytes = 4;  // of an item, at least
     };
@@ -46,6 +49,7 @@ class Ledger final : public Service {
   private:
     bool is_written_by_others(const Tid& tid, List list) const;
     bool is_read_by_others(const Tid& tid, List list) const;
+    void begin_reading(const Tid& tid);
     void compare_with_log(const Tid& tid);
 
     const bool keeps_records_;
@@ -53,6 +57,7 @@ class Ledger final : public Service {
     ItemsByTid kept_;
     ItemsByTid open_;
     std::map<Tid, std::set<List>> read_;
+    std::set<Tid> listened_;  // A one-phase participant expects the outcomes of these.
 };
 
 }  // namespace cinnabar::cluster

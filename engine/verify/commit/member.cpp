@@ -144,6 +144,10 @@ void Member::operate(Outcome outcome) {
     for (const Tid& tid : waiting) {
         if (!is_up()) return;
         cluster_.truth().resolve(id_, tid);
+        if (const commit::Transaction* transaction = manager_->machine().find(tid);
+            transaction != nullptr &&
+            transaction->parts().participant.vote() == Vote::volatile_state)
+            cluster_.volatile_decisions_.emplace(id_, "transaction " + text_of(tid));
         if (manager_->operations().resolve(tid, outcome))
             cluster_.operated(*this, tid, outcome);
         else
@@ -189,6 +193,14 @@ Ledger::Surroundings Member::surroundings_of_ledger() {
                         tid, ServiceClass::standard, "locks",
                         [what = std::move(what)](Ending) { what(); });
                 },
+            .draws_listener =
+                [this] { return cluster_.world().chance(cluster_.scenario().services.listens); },
+            .miss_outcome =
+                [this](const Tid& tid) {
+                    cluster_.take("a reader misses the outcome");
+                    cluster_.say(*this, tid, "releases its locks without the outcome");
+                },
+            .declares_locks = cluster_.scenario().services.declares_locks,
             .unlocks_early = cluster_.scenario().services.unlock_early,
             .record_bytes = cluster_.scenario().services.record_bytes};
 }

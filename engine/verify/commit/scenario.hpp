@@ -76,6 +76,9 @@ struct Services {
     bool unlock_early = false;  // what was read, with a vote on a reply: wrong
     size_t record_bytes = 4;    // of an item
     size_t segments = Disk::kSegmentsMax;
+    // A reader votes `only_locks`. Otherwise it votes `read_only`, and unlocks in Node::on_end.
+    bool declares_locks = false;
+    double listens = 0;  // A one-phase participant joins such a reader.
 };
 
 struct Scenario {

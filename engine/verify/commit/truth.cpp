@@ -95,6 +95,65 @@ void Truth::compare_reads(const Tid& reader, const Fate& reads, const Tid& write
                          ", but has missed " + std::to_string(missed));
 }
 
+// Items are numbered in the order in which they were made.
+bool Truth::must_precede(const Fate& first, const Fate& second) {
+    const auto has_made = [](const Fate& writer, NodeId node, List list, const auto& matches) {
+        const auto made = writer.made.find(node);
+        return made != writer.made.end() && std::ranges::any_of(made->second, [&](uint32_t item) {
+                   return list_of(item) == list && matches(item);
+               });
+    };
+    if (first.reported < second.began) return true;
+    for (const Reading& reading : second.read) {
+        const auto was_seen = [&](uint32_t item) { return reading.items.contains(item); };
+        if (has_made(first, reading.node, reading.list, was_seen)) return true;
+    }
+    for (const Reading& reading : first.read) {
+        const auto was_missed = [&](uint32_t item) { return !reading.items.contains(item); };
+        if (has_made(second, reading.node, reading.list, was_missed)) return true;
+    }
+    for (const auto& [node, items] : first.made)
+        for (const uint32_t own : items)
+            if (has_made(second, node, list_of(own), [own](uint32_t item) { return item > own; }))
+                return true;
+    return false;
+}
+
+// It takes transactions that no other one has to precede, until only cycles are left.
+void Truth::check_serial_order() {
+    struct Vertex {
+        Tid tid;
+        const Fate* fate = nullptr;
+        std::vector<Vertex*> successors = {};
+        size_t predecessors = 0;
+    };
+    std::vector<Vertex> graph;
+    for (const auto& [tid, fate] : fates_)
+        if (fate.outcome == Outcome::committed) graph.push_back({tid, &fate});
+    std::vector<Vertex*> ready;
+    for (Vertex& second : graph) {
+        for (Vertex& first : graph) {
+            if (&first == &second || !must_precede(*first.fate, *second.fate)) continue;
+            first.successors.push_back(&second);
+            ++second.predecessors;
+        }
+        if (second.predecessors == 0) ready.push_back(&second);
+    }
+    while (!ready.empty()) {
+        const Vertex* const taken = ready.back();
+        ready.pop_back();
+        for (Vertex* next : taken->successors)
+            if (--next->predecessors == 0) ready.push_back(next);
+    }
+    const Vertex* oldest = nullptr;
+    for (const Vertex& left : graph)
+        if (left.predecessors != 0 && (oldest == nullptr || left.fate->began < oldest->fate->began))
+            oldest = &left;
+    if (oldest != nullptr)
+        fail(oldest->tid,
+             "transaction " + text_of(oldest->tid) + " has no place in a serial order");
+}
+
 Outcome Truth::outcome(const Tid& tid) const {
     const auto fate = fates_.find(tid);
     return fate == fates_.end() ? Outcome::undecided : fate->second.outcome;

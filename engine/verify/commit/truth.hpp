@@ -28,6 +28,9 @@ class Truth {
   public:
     uint32_t next_item() { return ++items_; }
     void make(NodeId node, const Tid& tid, uint32_t item) { fates_[tid].made[node].insert(item); }
+    void begin(const Tid& tid) { fates_[tid].began = ++clock_; }
+    // The owner's commit has returned.
+    void report_commit(const Tid& tid) { fates_[tid].reported = ++clock_; }
     void hear(NodeId node, const Tid& tid, Outcome outcome);
     // A node without a log has crashed; or was forgotten before it heard.
     void lose(NodeId node);
@@ -51,6 +54,9 @@ class Truth {
     // Of another transaction, one that has committed has read nothing if that has aborted, and else
     // all that it could have met, or nothing.
     void compare_reads();
+    // The committed transactions must be strictly serialisable: one order explains all their reads
+    // and writes, and in it each comes after those whose commits had returned when it began.
+    void check_serial_order();
 
     // The first thing that must never be, and the transaction that it is about, if one.
     struct Wrong {
@@ -76,7 +82,9 @@ class Truth {
         Outcome outcome = Outcome::undecided;  // that somebody heard
         std::map<NodeId, Items> made;
         std::vector<Reading> read;
+        uint64_t began = 0, reported = UINT64_MAX;  // These are times of `clock_`.
     };
+    static bool must_precede(const Fate& first, const Fate& second);
     Items made_since_restored(NodeId node, const Items& items) const;
     void compare_reads(const Tid& reader, const Fate& reads, const Tid& writer, const Fate& wrote);
     std::map<Tid, Fate> fates_;
@@ -87,6 +95,7 @@ class Truth {
     };
     std::map<NodeId, Before> restored_;
     uint32_t items_ = 0;
+    uint64_t clock_ = 0;
     Wrong wrong_;
 };
 

@@ -7,12 +7,14 @@ static const char* const kAddress = "ipc://server.socket";
 
 static cnb_participant* ledger;
 static _Atomic int early_requests, final_requests;
+static _Atomic int holds_only_locks;
 
 static int32_t vote(void* context, cnb_tid tid, cnb_question* question) {
     (void)context, (void)tid;
     uint32_t is_early = 2;
     OK(cnb_question_is_early(question, &is_early));
     ++*(is_early ? &early_requests : &final_requests);
+    if (holds_only_locks) return CNB_VOTE_ONLY_LOCKS;
     return is_early ? CNB_VOTE_NONE : CNB_VOTE_VOLATILE;
 }
 
@@ -67,6 +69,11 @@ int main(void) {
     EXPECT(commit_one_call(callbacks, rpc) == 0);
     callbacks.votes_early = 1;
     EXPECT(commit_one_call(callbacks, rpc) == 1);
+
+    // The node defers the early vote of a participant that holds only locks.
+    holds_only_locks = 1;
+    EXPECT(commit_one_call(callbacks, rpc) == 1);
+    holds_only_locks = 0;
 
     // An older program has the sizes of its release, and any bytes after them.
     cnb_participant_options old_callbacks = callbacks;

@@ -61,13 +61,14 @@ class Rpc : public Certified<node_test::NodeTest> {
         const int port = serve(link_ == Link::unix_socket ? socket : host + "0");
         return port == 0 ? socket : host + std::to_string(port);
     }
-    std::unique_ptr<Member> start(const std::vector<const Member*>& peers,
-                                  RpcOptions options = {}) {
+    std::unique_ptr<Member> start(const std::vector<const Member*>& peers, RpcOptions options = {},
+                                  Service* beside_store = nullptr) {
         auto member = std::make_unique<Member>();
         const std::string id = std::to_string(++last_id_), name = "member" + id;
         for (const Member* peer : peers) options.peers.push_back(peer->address);
         add_link_options(options, last_id_);
         NodeOptions own{.id = {last_id_}, .services = {&member->store}};
+        if (beside_store != nullptr) own.services.push_back(beside_store);
         own.log.emulate = GetParam().emulate;
         own.on_notice = [&self = *member](const std::string& what) {
             const std::lock_guard lock(self.mutex);

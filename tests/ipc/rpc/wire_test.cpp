@@ -35,13 +35,15 @@ commit::Report set(v1::Report* out, unsigned flags) {
                           (flags & 4) != 0,
                           kCause,
                           {{kOne, {}}},
-                          {{kThree, {}}}};
+                          {{kThree, {}}},
+                          (flags & 2) != 0};
     set(out->mutable_node(), kTwo);
     out->set_serial(5);
     out->set_vote(static_cast<uint32_t>(Vote::abort));
     out->set_released(report.released);
     out->set_anew(report.anew);
     out->set_told(report.told);
+    out->set_only_locks(report.only_locks);
     set(out->mutable_cause());
     const auto set_edge = [](v1::Edge* edge, commit::Edge& plain, uint32_t end) {
         set(edge->mutable_node(), plain.node);

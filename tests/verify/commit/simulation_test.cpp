@@ -2,25 +2,14 @@
 // can. CINNABAR_RUNS=N for more runs, CINNABAR_SEED=S for one again.
 #include <gtest/gtest.h>
 
-#include <cstdlib>
 #include <string>
 
 #include "full_suite.hpp"
+#include "seeds.hpp"
 #include "verify/commit/campaign.hpp"
 
 namespace cinnabar::cluster {
 namespace {
-
-uint64_t from_environment(const char* name, uint64_t otherwise) {
-    const char* text = std::getenv(name);
-    return text == nullptr ? otherwise : std::strtoull(text, nullptr, 10);
-}
-
-std::string text_of(const Failure& failure) {
-    std::string text = failure.where + ": " + failure.what + "\n";
-    for (const std::string& line : failure.time_line) text += line + "\n";
-    return text;
-}
 
 const uint64_t kRuns = is_full_suite() ? 2000 : 200;
 const uint64_t kSeedsOfPlaces = is_full_suite() ? 5 : 1;

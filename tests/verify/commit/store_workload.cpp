@@ -53,6 +53,7 @@ std::vector<std::string> early_release_paths() {
                                       "a checkpoint includes an early commit",
                                       "a promotion follows an early end",
                                       "a promotion interrupts an early end",
+                                      "readers commit without a record",
                                       "a sync fails"};
     for (const std::string call : kReadNames)
         for (const char* change : {"put", "erase"})
@@ -73,7 +74,7 @@ class StoreWorkload::Witness final : public Service {
     std::optional<Vote> vote(const Question& question) override {
         if (question.is_early()) return Vote::none;
         on_vote_(question.tid());
-        return Vote::volatile_state;
+        return Vote::only_locks;
     }
     void end(const Tid& /*tid*/, Ending /*how*/) override {}
 

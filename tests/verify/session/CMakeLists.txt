@@ -13,5 +13,5 @@ set_target_properties(session_mutants PROPERTIES EXPORT_COMPILE_COMMANDS OFF)
 
 cinnabar_test(session SOURCES handshake_test.cpp session_network.cpp simulated_link.cpp
                               simulated_node.cpp simulation_test.cpp
-                              reach_test.cpp strangers_test.cpp
+                              reach_test.cpp strangers_test.cpp ../commit/reader_scenario.cpp
               LIBRARIES session_mutants cluster rpc cinnabar_rpc_proto)

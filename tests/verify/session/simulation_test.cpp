@@ -5,6 +5,7 @@
 #include <cstdlib>
 #include <iostream>
 
+#include "../commit/reader_scenario.hpp"
 #include "full_suite.hpp"
 #include "ipc/core/mutant.hpp"
 #include "verify/commit/campaign.hpp"
@@ -43,6 +44,24 @@ TEST(SessionSimulation, AllNodesKeepTheSameAndFindEachOtherAgain) {
           "a pool is restored", "a call ends with cancelled", "a call ends with timed_out",
           "a call ends with failed", "a caller has gone"})
         EXPECT_GT(report.counts.paths[path], 0U) << path;
+}
+
+// A restarted coordinator has no record of such a commit, so the sessions alone must bring the two
+// together.
+TEST(SessionSimulation, ReadersThatMissTheirCommitFindTheCoordinatorAgain) {
+    const uint64_t seed = from_environment("CINNABAR_SEED", 0);
+    const uint64_t usual_runs = is_full_suite() ? 1500 : kQuickRuns;
+    const uint64_t runs = from_environment("CINNABAR_RUNS", seed == 0 ? usual_runs : 1);
+    Seeds seeds = reader_seeds(std::max<uint64_t>(seed, 1), runs);
+    seeds.adapt = [with_readers = seeds.adapt](Scenario& scenario) {
+        with_readers(scenario);
+        use_sessions(scenario, static_cast<Topology>(scenario.seed % 3));
+    };
+    Simulator simulator;
+    SeedsReport report = run_seeds(in_turn(simulator), seeds);
+    for (const std::string& line : report.failure.time_line) std::cout << line << "\n";
+    ASSERT_FALSE(report.failure) << report.failure.where << ": " << report.failure.what;
+    EXPECT_TRUE(runs < usual_runs || report.counts.paths["readers commit without a record"] > runs);
 }
 
 TEST(SessionSimulation, TheSameSeedGivesTheSameRun) {
