@@ -28,7 +28,9 @@ bool Transaction::may_say(const NodeLife& from, bool is_insider, const Message& 
                                   ? is_owner || parts_.calls.is_caller(from)
                                   : parts_.cut_off && parts_.calls.is_caller(from));
     if (const auto* unanswered = std::get_if<Unanswered>(&message))
-        return unanswered->answer == Answer::dropped ? parts_.calls.is_caller(from) : is_decider;
+        return unanswered->answer == Answer::dropped
+                   ? parts_.calls.is_caller(from) || from.node == owner().node
+                   : is_decider;
     return true;  // Any node may inquire, or acknowledge for itself.
 }
 
