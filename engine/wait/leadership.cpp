@@ -146,7 +146,7 @@ Leadership::Gathering Leadership::gather(const Seat& seat, const Work& work, Tim
     if (work.ready != lane_set(Lane::force)) return Gathering::runs_other_jobs;
     if (reads_left_ == 0) return Gathering::is_over;
     --reads_left_;
-    return Gathering::reads;
+    return yields_.should_try() ? Gathering::yields_and_reads : Gathering::reads;
 }
 
 // If that sync stalls after all, the watchdog deposes the leader.

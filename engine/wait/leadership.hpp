@@ -14,6 +14,8 @@
 // Before a sync of a quick disk, a leader *gathers*: it runs the other jobs, and reads again, so
 // that the sync serves more commits. It also keeps the lead during that sync, which saves two
 // wake-ups. Neither pays where threads sleep in calls or handlers, since those need the cores.
+// Before each of these reads the leader yields, because the next client may be waiting for its
+// core. Where other work takes the core for long, it yields ever more rarely.
 #pragma once
 
 #include <atomic>
@@ -21,6 +23,7 @@
 #include <optional>
 #include <vector>
 
+#include "base/backoff.hpp"
 #include "wait/job_queue.hpp"
 #include "wait/loop_state.hpp"
 
@@ -104,9 +107,10 @@ class Leadership {
     // --- Syncs of the log on a disk ---
 
     bool may_gather() const { return quick_syncs_ == kQuickSyncsMin; }
-    enum class Gathering : uint8_t { is_over, runs_other_jobs, reads };
+    enum class Gathering : uint8_t { is_over, runs_other_jobs, reads, yields_and_reads };
     // A job of the lane `force` is ready. Returns what the leader does before it.
     Gathering gather(const Seat& seat, const Work& work, Time now);
+    void on_yield(std::chrono::nanoseconds took) { yields_.record(took < kQuickSync); }
     bool keeps_lead_for_sync(const Seat& seat, const Work& work) const;
     void on_sync(std::chrono::nanoseconds took);
     void on_waiting_handler() { quick_syncs_ = 0; }
@@ -148,6 +152,7 @@ class Leadership {
     int quick_syncs_ = 0;
     std::optional<Time> gathers_until_;
     int reads_left_ = 0;  // These are of that gathering.
+    Backoff yields_;
 
     int ticks_left_ = 0;  // So many follow even if nothing happens any more.
     bool has_earlier_timer_ = false;

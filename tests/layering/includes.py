@@ -20,9 +20,9 @@ LIBRARY_OF = (
 WITH_GRPC = re.compile(r"grpc(pp)?/|ipc/grpc/|(ipc/include/)?cinnabar/grpc\.hpp|.*\.grpc\.pb")
 # The state machines have no threads, clocks or sockets.
 PURE = ("commit/", "ipc/core/", "locks/edge_chaser", "locks/lock_probe", "locks/wait_die",
-        "ipc/link/backoff", "ipc/link/reading", "ipc/link/write_policy")
+        "base/backoff", "ipc/link/reading", "ipc/link/write_policy")
 IMPURE = re.compile(r"(thread|mutex|shared_mutex|condition_variable|atomic|unistd\.h)$"
-                    r"|sys/|os/|seam/|ipc/(link/(?!backoff)|session/|tls/)")
+                    r"|sys/|os/|seam/|ipc/(link/|session/|tls/)")
 # The session core sees only this header of the node, so that other edits do not rebuild it.
 TRANSPORT_TYPES = "node/transport_types.hpp"
 # What the folders beside the engine may include of it, in addition to the public headers. The

@@ -284,25 +284,33 @@ class BeforeASync : public testing::Test {
 
 TEST_F(BeforeASync, TheLeaderRunsOtherJobsAndReadsUntilNothingArrives) {
     EXPECT_EQ(next(kOtherJobs), Gathering::runs_other_jobs);
-    EXPECT_EQ(next(kOnlyForce), Gathering::reads);
+    EXPECT_EQ(next(kOnlyForce), Gathering::yields_and_reads);
     rules_.on_read(1, false);
     EXPECT_EQ(next(kOtherJobs), Gathering::runs_other_jobs);
-    EXPECT_EQ(next(kOnlyForce), Gathering::reads);
+    EXPECT_EQ(next(kOnlyForce), Gathering::yields_and_reads);
     rules_.on_read(0, false);
     EXPECT_EQ(next(kOnlyForce), Gathering::is_over);
     sync_quickly(1);
-    EXPECT_EQ(next(kOnlyForce), Gathering::reads);
+    EXPECT_EQ(next(kOnlyForce), Gathering::yields_and_reads);
 }
 
 TEST_F(BeforeASync, EndlessInputOrJobsDoNotPutItOff) {
     for (int i = 0; i < Leadership::kReadsBeforeSyncMax; ++i) {
-        EXPECT_EQ(next(kOnlyForce), Gathering::reads);
+        EXPECT_EQ(next(kOnlyForce), Gathering::yields_and_reads);
         rules_.on_read(1, false);
     }
     EXPECT_EQ(next(kOnlyForce), Gathering::is_over);
     EXPECT_EQ(next(kOtherJobs), Gathering::runs_other_jobs);
     now_ += Leadership::kQuickSync;
     EXPECT_EQ(next(kOtherJobs), Gathering::is_over);
+}
+
+TEST_F(BeforeASync, TheLeaderStopsYieldingToWorkThatKeepsTheCore) {
+    rules_.on_yield(Leadership::kQuickSync / 2);
+    EXPECT_EQ(next(kOnlyForce), Gathering::yields_and_reads);
+    rules_.on_read(1, false);
+    rules_.on_yield(Leadership::kQuickSync * 2);
+    EXPECT_EQ(next(kOnlyForce), Gathering::reads);
 }
 
 TEST_F(BeforeASync, OneSlowSyncMakesTheLeaderStepAsideForTheNextOnes) {

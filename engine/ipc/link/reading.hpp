@@ -11,8 +11,8 @@
 #include <cstdint>
 #include <utility>
 
+#include "base/backoff.hpp"
 #include "base/check.hpp"
-#include "ipc/link/backoff.hpp"
 
 namespace cinnabar::ipc {
 

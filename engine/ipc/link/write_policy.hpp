@@ -11,8 +11,8 @@
 #include <cstddef>
 #include <cstdint>
 
+#include "base/backoff.hpp"
 #include "ipc/core/urgency.hpp"
-#include "ipc/link/backoff.hpp"
 
 namespace cinnabar::ipc {
 

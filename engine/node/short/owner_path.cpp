@@ -268,7 +268,7 @@ bool OwnerPath::announce(Branch& branch, ShardLock& lock) const {
         for (const commit::Debt& leaf : root.pending_acks)
             to_.transport.send(leaf.node.node,
                                commit::Ended{branch.tid, Outcome::committed, {}, leaf.node}, 0);
-        to_.acks.send_durable();
+        if (record) to_.acks.send_durable();
     }
     lock.lock();
     root.is_announced = is_durable;

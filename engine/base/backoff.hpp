@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <cstdint>
 
-namespace cinnabar::ipc {
+namespace cinnabar {
 
 class Backoff {
   public:
@@ -34,4 +34,4 @@ class Backoff {
     uint32_t penalty_ = 0, to_skip_ = 0;
 };
 
-}  // namespace cinnabar::ipc
+}  // namespace cinnabar
