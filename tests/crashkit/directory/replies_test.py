@@ -120,6 +120,31 @@ class Replies(DirectoryRun):
                 with self.subTest(kind=kind, steps=steps):
                     self.run_script(code, LATE % f"log := put(), {steps}", kind)
 
+    def test_a_copy_before_the_request_hides_no_reply(self):
+        for copy in ("shutil.copy('w.py', 'copy')", "os.splice(ends[0], out, 1)",
+                     "os.copy_file_range(os.open('w.py', 0), out, 9)"):
+            before = ("import shutil; ends = os.pipe(); os.write(ends[1], b'1')\n"
+                      f"out = os.open('out', os.O_WRONLY | os.O_CREAT); {copy}")
+            for code, steps in ((VIOLATION, "os.write(out, b'OK'), os.fsync(log)"),
+                                (OK, "os.fsync(log), os.write(out, b'OK')")):
+                with self.subTest(copy=copy, steps=steps):
+                    self.run_script(code, before + LATE % f"log := put(), {steps}")
+
+    def test_a_copy_tells_what_its_source_knew(self):
+        script = """
+finished, later, go = os.pipe(), os.pipe(), os.pipe()
+status, sink = (os.open(name, os.O_RDWR | os.O_CREAT) for name in ("status", "sink"))
+os.read(serve(lambda out: (log := put(), os.write(out, b"OK"), os.fsync(log), os.write(%s, b"1"),
+                           os.write(finished[1], b"1"), os.read(go[0], 1))), 2)
+select.select([finished[0]], [], [])
+%s
+acknowledge()
+os.write(go[1], b"1")
+"""
+        self.run_script(OK, script % ("status", "os.sendfile(sink, status, 0, 1)"))
+        self.run_script(OK, script % ("later[1]", "os.splice(later[0], sink, 1)"))
+        self.run_script(VIOLATION, script % ("later[1]", "os.sendfile(sink, status, 0, 1)"))
+
     def test_the_end_of_a_stream_is_a_reply(self):
         script = "os.read(serve(lambda out: (log := put(), %s)), 2); acknowledge()"
         self.run_script(OK, script % "os.fsync(log), os.close(out)")

@@ -37,6 +37,7 @@ namespace {
 //   n  flags that can say not to follow that link
 //   u  the address of a socket
 //   a  s  the directory descriptor and the path of the source
+//   i  the descriptor from which data is forwarded
 //   o  the offset; O if it is a pointer to the offset
 //   l  the length
 //   f  the flags; F if they are the first field of a structure; w for those of pwritev2
@@ -53,9 +54,9 @@ constexpr auto kSignatures = std::to_array<Signature>({
     {"pwrite64", Verb::write, "d..o"},
     {"pwritev", Verb::write, "d..o"},
     {"pwritev2", Verb::write, "d..o.w"},
-    {"sendfile", Verb::write, "d"},
-    {"copy_file_range", Verb::write, "..dO"},
-    {"splice", Verb::write, "..dO"},
+    {"sendfile", Verb::write, "di"},
+    {"copy_file_range", Verb::write, "i.dO"},
+    {"splice", Verb::write, "i.dO"},
     {"truncate", Verb::truncate, "Pl"},
     {"ftruncate", Verb::truncate, "dl"},
     {"fallocate", Verb::allocate, "dfol"},
@@ -110,7 +111,7 @@ constexpr auto kSignatures = std::to_array<Signature>({
     {"sendto", Verb::send, "d"},
     {"sendmsg", Verb::send, "d"},
     {"sendmmsg", Verb::send, "d"},
-    {"tee", Verb::send, ".d"},
+    {"tee", Verb::send, "id"},
     {"vmsplice", Verb::send, "d"},
     {"read", Verb::receive, "d"},
     {"readv", Verb::receive, "d"},
@@ -222,6 +223,8 @@ class Decoder {
         if (const auto how = argument('F')) call_.flags = word_at(*how).value_or(0);
         if (call_.function == std::string_view("creat")) call_.flags = O_WRONLY | O_CREAT | O_TRUNC;
         call_.maps_writable = call_.verb == Verb::map && (arguments_[2] & PROT_WRITE) != 0;
+        if (const auto input = argument('i'))
+            call_.input = os::status_of(descriptor_path(call_.thread, static_cast<int>(*input)));
         bool is_valid = true;
         if (const auto address = argument('u'); address && !is_socket_file(*address))
             call_.verb = Verb::bind;

@@ -68,6 +68,7 @@ struct FileCall {
     std::string handle;
     // Of the file before the call, if it existed.
     std::optional<struct stat> status;
+    std::optional<struct stat> input;  // Of the descriptor from which the call forwards data.
     // A link inside the watched directory leads to a path outside it.
     std::optional<std::string> escapes_to;
     // The range of the file, or of the address space for sync_mapping. The length of a write is its
@@ -91,10 +92,8 @@ struct FileCall {
         return verb >= Verb::send || (verb == Verb::write && status &&
                                       (S_ISSOCK(status->st_mode) || S_ISFIFO(status->st_mode)));
     }
-    // It receives and sends in one.
-    bool forwards() const {
-        return is("splice") || is("sendfile") || is("copy_file_range") || is("tee");
-    }
+    // It receives from a pipe or a socket and sends in one, so it may wait for its input.
+    bool forwards() const { return input && !S_ISREG(input->st_mode); }
     bool is_on_regular_file() const { return status && S_ISREG(status->st_mode); }
 };
 using Verb = FileCall::Verb;

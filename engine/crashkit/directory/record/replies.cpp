@@ -180,8 +180,17 @@ void Replies::end(const FileCall& call, std::optional<int64_t> result) {
     }
 }
 
+// Copying a file is like reading it. What arrives from a stream is unknown, so the process may know
+// of everything until that call has returned.
+void Replies::receive_forwarded(Process& process, const FileCall& call) {
+    if (!call.input) return;
+    FileCall& read = process.looks[call.thread] = FileCall();
+    read.status = read.input = call.input;
+    look(process, read);
+}
+
 void Replies::send(Process& process, const FileCall& call) {
-    if (call.forwards()) process.shares_memory = true;  // What it has received is unknown.
+    receive_forwarded(process, call);
     const auto channel =
         channels_.of(process.number, call.descriptor, call.status.value()).outgoing;
     if (!channel) return;
@@ -329,6 +338,7 @@ void Replies::exit(Process& process, uint64_t calls) {
 
 // A shell looks at its working directory for reasons of its own.
 void Replies::look(Process& process, const FileCall& call) {
+    if (call.forwards()) return advance(process, {kPresent});
     if (const auto inside = relative_to(recording_.root, call.path);
         inside && (!inside->empty() || call.is("getdents64")))
         return advance(process, {kPresent});
@@ -361,6 +371,7 @@ void Replies::thread_ended(pid_t thread) {
 
 Replies::Date Replies::date_output(const FileCall& call) {
     Process& process = caller_of(call);
+    receive_forwarded(process, call);
     Clock& clock = process.clock;
     const bool is_followed = clock.follows_reply && !call.forwards() && !shares_memory(process);
     if (clock.follows_reply && !is_followed) limits_.insert(Limit::reply_in_shared_memory);

@@ -96,6 +96,7 @@ class Replies {
     Clock message_from(Process& process, const Channel& channel);
     void advance(Process& process, Clock to) const;
 
+    void receive_forwarded(Process& process, const FileCall& call);
     void send(Process& process, const FileCall& call);
     void end_send(Process& process, const FileCall& call, int64_t result);
     void receive(Process& process, const FileCall& call, int64_t result);
