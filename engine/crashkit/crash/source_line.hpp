@@ -14,8 +14,10 @@ namespace cinnabar::crash {
 // empty string if libdw or the debug information is missing.
 std::string source_line(const std::string& object_path, uint64_t address);
 // The same, followed by each line at which the function was inlined. Lines in the headers of the
-// compiler and of the standard libraries are left out.
+// compiler and in the standard libraries of C++, Go and Rust are left out.
 std::vector<std::string> inlined_source_lines(const std::string& object_path, uint64_t address);
+// The first of those lines, or an empty string.
+std::string own_source_line(const std::string& object_path, uint64_t address);
 bool has_source_lines(const std::string& object_path);
 
 // The handle of the library for dlsym, or null. It is defined only where libdw's headers exist.

@@ -7,8 +7,8 @@ cinnabar_room(crash_directory
             model/attributes.cpp model/call_text.cpp model/crash_point.cpp model/directory_state.cpp
             model/limits.cpp model/recording.cpp model/sector_store.cpp model/similar_names.cpp
             model/timeline.cpp
-            record/call_sites.cpp record/channels.cpp record/deaths.cpp record/failed_pages.cpp
-            record/fault_messages.cpp
+            record/boot_id.cpp record/call_sites.cpp record/channels.cpp record/deaths.cpp
+            record/failed_pages.cpp record/fault_messages.cpp
             record/faults.cpp record/file_call.cpp record/injection.cpp record/limit_watch.cpp
             record/links.cpp record/live_files.cpp record/recorder.cpp record/replies.cpp
             record/snapshot.cpp record/submission.cpp record/tracee.cpp record/tracer.cpp

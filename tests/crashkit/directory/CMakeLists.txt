@@ -22,7 +22,7 @@ if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
                  "STATIC_WRITER=$<TARGET_FILE:static_writer>"
                  "WITHOUT_CALL=$<TARGET_FILE:without_call>"
                  "LOST_FSYNC=$<TARGET_FILE:lost_fsync>" PYTHONPATH=${cinnabar_SOURCE_DIR}/tests)
-    foreach(part advice attributes command continuous failing_calls kernel_rules limits
+    foreach(part advice attributes command continuous environment failing_calls kernel_rules limits
                  own_backups own_pools power_failures real_programs replies restarts search servers)
         add_test(NAME directory.${part}
                  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${part}_test.py)

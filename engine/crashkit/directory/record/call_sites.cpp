@@ -17,7 +17,7 @@ namespace cinnabar::crash::directory {
 
 namespace {
 
-constexpr size_t kFramesMax = 24;
+constexpr size_t kFramesMax = 48;
 constexpr size_t kLinesMax = 3;
 
 // The standard callback could ask a debuginfod server.
@@ -89,7 +89,7 @@ std::string CallSites::of(pid_t thread) {
         const std::string path = LIBDWFL(dwfl_module_info)(module, nullptr, nullptr, nullptr,
                                                            nullptr, nullptr, nullptr, nullptr);
         const auto [line, is_unknown] = lines_.try_emplace({path, address - bias});
-        if (is_unknown) line->second = source_line(path, address - bias);
+        if (is_unknown) line->second = own_source_line(path, address - bias);
         if (line->second.empty()) continue;
         text += (text.empty() ? "" : ", called") + line->second;
         if (++count == kLinesMax) break;

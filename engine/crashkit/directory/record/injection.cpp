@@ -74,6 +74,17 @@ void fail_call(pid_t thread, int error) {
     });
 }
 
+void restart_call_unless_handled([[maybe_unused]] pid_t thread) {
+#if defined(__x86_64__)
+    constexpr int64_t kRestartWithoutHandler = 514;  // The kernel calls it ERESTARTNOHAND.
+    change_registers(thread, [](user_regs_struct& registers) {
+        const bool is_in_call = static_cast<int64_t>(registers.orig_rax) >= 0;
+        if (is_in_call && static_cast<int64_t>(registers.rax) == -EINTR)
+            registers.rax = static_cast<uint64_t>(-kRestartWithoutHandler);
+    });
+#endif
+}
+
 std::function<void()> fail_after_write(const FileCall& call, int error) {
     const pid_t thread = call.thread, process = ancestry_of(thread).process;
     const int descriptor = call.descriptor;

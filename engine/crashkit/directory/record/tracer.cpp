@@ -19,6 +19,7 @@
 #include "crashkit/crash/suspensions.hpp"
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/paths.hpp"
+#include "crashkit/directory/record/boot_id.hpp"
 #include "crashkit/directory/record/injection.hpp"
 #include "crashkit/directory/record/submission.hpp"
 #include "os/file.hpp"
@@ -113,11 +114,12 @@ class Session {
     }
 
   private:
+    enum class Purpose : uint8_t { observed, output, redirected };
     struct Followed {
         FileCall call;
         std::function<void()> at_return = {};
         uint32_t first_completion = 0;
-        bool is_output = false;
+        Purpose purpose = Purpose::observed;
     };
 
     std::string names() const {
@@ -220,6 +222,7 @@ class Session {
         if (event == 0) {
             observer_.before_signal(signal);
             deaths_.before_signal(thread, signal);
+            if (signal != SIGSEGV) restart_call_unless_handled(thread);
         }
         go_on(thread, event == 0 ? signal : 0);
     }
@@ -234,7 +237,11 @@ class Session {
         if ((call->verb == Verb::write || call->verb == Verb::send) &&
             os::is_same_file(call->status, output_status_)) {
             if (!observer_.before_output(*call)) return go_on(thread);
-            return follow({.call = std::move(*call), .is_output = true}, true);
+            return follow({.call = std::move(*call), .purpose = Purpose::output}, true);
+        }
+        if (job_.follows_power_failure && opens_boot_id(*call)) {
+            auto restore = boot_id_.redirect(*call, info->seccomp.args);
+            return follow({std::move(*call), std::move(restore), 0, Purpose::redirected}, true);
         }
         const Observer::Next next = observer_.begin(*call);
         if (next == Observer::Next::ignore) return go_on(thread);
@@ -271,12 +278,13 @@ class Session {
         if (alone_ == thread) alone_ = 0;
         const auto entry = followed_.extract(thread);
         if (!entry) return;
-        auto& [call, at_return, first_completion, is_output] = entry.mapped();
-        if (is_output) {
+        auto& [call, at_return, first_completion, purpose] = entry.mapped();
+        if (purpose == Purpose::output) {
             read_output();
             return observer_.after_output();
         }
         if (at_return && result) at_return();
+        if (purpose == Purpose::redirected) return;
         if (call.verb == Verb::submit && result > 0)
             await_parts(call, static_cast<uint64_t>(*result), first_completion);
         observer_.end(call, result);
@@ -335,6 +343,7 @@ class Session {
     pid_t first_ = 0;
     std::optional<Ending> ending_;  // of the first process
     Deaths deaths_;
+    NewBootId boot_id_;
     bool is_killed_ = false;
     std::set<pid_t> threads_;
     std::map<pid_t, Followed> followed_;

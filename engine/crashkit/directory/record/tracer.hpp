@@ -75,6 +75,7 @@ struct Job {
     bool waits_for_descendants = false;
     // Polled several times a second. If it returns false, all processes are killed.
     std::function<bool()> goes_on;
+    bool follows_power_failure = false;  // Its processes then find a new boot id.
 };
 
 struct Ending {

@@ -94,6 +94,8 @@ Recording empty_recording(const Context& context) {
     return recording;
 }
 
+enum class Start : uint8_t { first, in_same_boot, after_power_failure };
+
 // Makes one recording, of a run of the workload, of a restart, or of both.
 class WorkloadTracer {
   public:
@@ -114,7 +116,7 @@ class WorkloadTracer {
     void run() {
         const auto begin = std::chrono::steady_clock::now();
         std::string errors;
-        run_.ending = trace(false, errors);
+        run_.ending = trace(Start::first, errors);
         run_.last_words = last_words_in(errors);
         run_.time = std::chrono::duration_cast<std::chrono::milliseconds>(
             std::chrono::steady_clock::now() - begin);
@@ -127,13 +129,13 @@ class WorkloadTracer {
     }
 
     // `printed` is the output of an earlier run that is not in this recording.
-    void restart(std::string_view printed = "") {
+    void restart(Start start, std::string_view printed = "") {
         if (run_.ending.kind == Ending::Kind::stopped) return;
         run_.recording.output += printed;
         recorder_.note_restart();
         Restart restart{run_.recording.calls.size() - 1};
         std::string errors;
-        restart.ending = trace(true, errors);
+        restart.ending = trace(start, errors);
         restart.last_words = last_words_in(errors);
         restart.error = error_lines_in(errors);
         if (restart.ending.kind == Ending::Kind::stopped) run_.ending = restart.ending;
@@ -159,7 +161,8 @@ class WorkloadTracer {
     }
 
   private:
-    Ending trace(bool is_restart, std::string& standard_error) {
+    Ending trace(Start start, std::string& standard_error) {
+        const bool is_restart = start != Start::first;
         const os::Descriptor errors(::memfd_create("cinnabar-errors", MFD_CLOEXEC));
         if (::fcntl(errors.get(), F_SETFL, O_APPEND) != 0)
             throw_system_error("cannot create a file");
@@ -170,13 +173,15 @@ class WorkloadTracer {
         };
         if (context_.input_at >= 0) ::lseek(STDIN_FILENO, context_.input_at, SEEK_SET);
         const auto time_max = is_restart ? time_for_restart(context_, time_max_) : time_max_;
-        Ending ending = context_.tracer.run({.body = work,
-                                             .watched = run_.recording.root,
-                                             .filter = Filter(Traced::workload),
-                                             .time_max = time_max,
-                                             .waits_for_descendants = true,
-                                             .goes_on = context_.goes_on},
-                                            recorder_);
+        Ending ending =
+            context_.tracer.run({.body = work,
+                                 .watched = run_.recording.root,
+                                 .filter = Filter(Traced::workload),
+                                 .time_max = time_max,
+                                 .waits_for_descendants = true,
+                                 .goes_on = context_.goes_on,
+                                 .follows_power_failure = start == Start::after_power_failure},
+                                recorder_);
         standard_error = end_of_errors(errors.get());
         return ending;
     }
@@ -201,14 +206,14 @@ WorkloadRun record_workload(Context& context, Subject& subject, std::chrono::mil
                             const Injection& injection) {
     WorkloadTracer tracer(context, subject, time_max, injection);
     tracer.run();
-    if (injection.restarts) tracer.restart();
+    if (injection.restarts) tracer.restart(Start::in_same_boot);
     return tracer.finish();
 }
 
 WorkloadRun record_restart(Context& context, Subject& subject, std::chrono::milliseconds time_max,
                            std::string_view printed) {
     WorkloadTracer tracer(context, subject, time_max, {.restarts = true});
-    tracer.restart(printed);
+    tracer.restart(Start::after_power_failure, printed);
     return tracer.finish();
 }
 

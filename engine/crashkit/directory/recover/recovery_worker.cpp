@@ -117,7 +117,8 @@ void serve(const Context& context, const Recording& recording, Subject& subject,
                                     .watched = image,
                                     .filter = filter,
                                     .time_max = context.options.search.recovery_time_max,
-                                    .goes_on = [] { return true; }},
+                                    .goes_on = [] { return true; },
+                                    .follows_power_failure = true},
                                    watch);
             return std::move(watch.recovered);
         })));

@@ -58,7 +58,8 @@ Recording record_recovery(Context& context, const Recording& of_workload,
                             .watched = recording.root,
                             .filter = Filter(Traced::workload),
                             .time_max = context.options.search.recovery_time_max,
-                            .goes_on = context.goes_on},
+                            .goes_on = context.goes_on,
+                            .follows_power_failure = true},
                            recorder);
     if (ending.kind == Ending::Kind::stopped) throw Stopped();
     recorder.finish();

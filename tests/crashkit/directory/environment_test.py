@@ -1,0 +1,95 @@
+"""What a program finds under cinnabar crash run --dir: its signals, its boot id and its name."""
+import os
+import shutil
+import unittest
+
+from directory_run import CHECK_LINES, OK, PYTHON, VIOLATION, DirectoryRun
+
+BOOT_ID = "/proc/sys/kernel/random/boot_id"
+COMMIT = "echo ore >> db/log; sync db/log"
+
+# Python would repeat an interrupted call by itself.
+WAIT = """
+    #include <errno.h>
+    #include <signal.h>
+    #include <sys/epoll.h>
+    #include <unistd.h>
+    static void handle(int number) {}
+    int main(int argc, char** argv) {
+        sigset_t none;
+        sigemptyset(&none);
+        struct epoll_event event;
+        if (argc > 2) signal(SIGCHLD, handle);
+        if (fork() == 0) return usleep(300000);
+        const int result = argv[1][0] == 'e'
+            ? epoll_wait(epoll_create1(0), &event, 1, argc > 2 ? 60000 : 600)
+            : sigtimedwait(&none, 0, &(struct timespec){0, 600000000});
+        return (result < 0 && errno == EINTR) != (argc > 2);
+    }
+"""
+
+GO_WRITER = """
+    package main
+    import ("bufio"; "fmt"; "os")
+    func save(file *os.File) {
+        writer := bufio.NewWriter(file)
+        fmt.Fprintln(writer, "ore")
+        writer.Flush()
+    }
+    func main() {
+        file, _ := os.OpenFile("db/log", os.O_WRONLY, 0)
+        save(file)
+        fmt.Println("ore")
+    }
+"""
+
+
+class Environment(DirectoryRun):
+    def setUp(self):
+        super().setUp()
+        (self.db / "log").touch()
+
+    def test_only_a_handled_signal_interrupts_a_wait(self):
+        self.write("wait.c", WAIT)
+        self.shell("cc wait.c -o wait")
+        for words in "epoll", "sigtimedwait", "epoll handled":
+            with self.subTest(words):
+                self.crash(OK, f"./wait {words}; {COMMIT}", "ls", "--images", "1")
+
+    def test_a_recovery_finds_a_new_boot_id_that_stays_the_same(self):
+        self.write("check.py", f"""
+            import os, uuid
+            one, other = (open("{BOOT_ID}").read() for _ in range(2))
+            assert one == other == os.popen("cat {BOOT_ID}").read()
+            assert uuid.UUID(one.strip()) and one != open("boot").read()
+        """)
+        self.crash(OK, f"cat {BOOT_ID} > boot; {COMMIT}", f"{PYTHON} check.py", "--images", "1")
+        with open(BOOT_ID, encoding="ascii") as kernel:
+            self.assertEqual((self.top / "boot").read_text(), kernel.read())
+
+    @unittest.skipUnless(os.geteuid() == 0, "it needs root")
+    def test_so_does_one_of_another_user(self):
+        self.write("check.sh",
+                   f'id=$(setpriv --reuid 65534 cat {BOOT_ID}) && [ "$id" != $(cat boot) ]')
+        self.crash(OK, f"cat {BOOT_ID} > boot; {COMMIT}", "sh check.sh", "--images", "1")
+
+    def test_only_a_restart_after_a_power_failure_finds_a_new_one(self):
+        workload = f'[ -z "$CINNABAR_RESTARTED" ] || cat {BOOT_ID} >> boots; {COMMIT}'
+        with open(BOOT_ID, encoding="ascii") as kernel:
+            own = kernel.read().strip()
+        for options, is_new in (("--fail", "kill"), False), (("--restart",), True):
+            (self.top / "boots").write_text("")
+            self.crash(OK, workload, "ls", "--images", "1", *options)
+            boots = set((self.top / "boots").read_text().split())
+            self.assertEqual(boots != {own}, is_new, boots)
+
+    @unittest.skipUnless(shutil.which("go"), "Go is not installed")
+    def test_the_source_line_is_the_programs_and_not_its_standard_librarys(self):
+        self.write("w.go", GO_WRITER)
+        self.shell("GOCACHE=$PWD/cache go build -o w w.go")
+        self.assertRegex(self.crash(VIOLATION, ["./w"], CHECK_LINES, "--fixes", "0"),
+                         r"source: call 1 in main.save at w.go:6, called in main.main at w.go:10\n")
+
+
+if __name__ == "__main__":
+    unittest.main()
