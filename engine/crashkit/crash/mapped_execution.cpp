@@ -43,6 +43,7 @@ class MappedExecution final : public Execution {
   private:
     void take(const Event& event);
     void visit(const std::string& where);
+    bool is_sampled(const MappedPoint& point) const;  // in this pass
     void probe(const MappedPoint& point, const std::set<uint64_t>& lines);
     void recover(const MappedPoint& point);
     void add_failure(const MappedPoint& point, const Verdict& verdict);
@@ -102,18 +103,27 @@ void MappedExecution::visit(const std::string& where) {
     judge_.move_to(model_->printed());
     if (purpose_.earlier) return probe(point, purpose_.earlier->lines);
     // A budget must not hide that the violation's own lines still fail with the fix.
-    if (purpose_.fix && search_.pass() == 1) {
-        const sim::ExploreOptions budget = search_.budget_at(number);
-        const sim::LevelCounts images = sim::images_at_most(point.lines, budget);
+    if (purpose_.fix && search_.pass() == 1 && is_sampled(point)) {
         probes_ = 0;
-        if (!sim::selection_of(images, sim::states_log10(point.lines), budget).shows_all_of(images))
-            probe(point, purpose_.fix->own_lines);
+        probe(point, purpose_.fix->own_lines);
     }
     const Search::Point searched{number, model_->live(), point.lines, image,
                                  [&] { recover(point); }};
-    search_.deepen(searched);
+    // The states of the lines that become durable here cannot be tried later. So lines that are
+    // never flushed, such as locks and libpmemobj's header, must not crowd them out of a sample.
+    const sim::PendingLines settling = model_->settling_lines();
+    if (!settling.empty() && settling.size() < point.lines.size() && is_sampled(point))
+        search_.deepen_with_focus(searched, settling);
+    else
+        search_.deepen(searched);
     search_.lose_recent_lines(searched);
     report_.seconds += std::chrono::duration<double>(TimeBudget::Clock::now() - begin).count();
+}
+
+bool MappedExecution::is_sampled(const MappedPoint& point) const {
+    const sim::ExploreOptions budget = search_.budget_at(model_->crash_points());
+    const sim::LevelCounts images = sim::images_at_most(point.lines, budget);
+    return !sim::selection_of(images, sim::states_log10(point.lines), budget).shows_all_of(images);
 }
 
 // These images are not counted, because the search may come to them too.

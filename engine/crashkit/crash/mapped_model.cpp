@@ -88,7 +88,9 @@ void MappedModel::apply(const Event& event) {
 void MappedModel::apply_flush(const Event& event, Site place) {
     const Range range = event.ranges.at(0);
     if (event.makes_durable()) {
+        line_of_clflush_ = range.offset / kLineBytes;
         medium_.flush_in_order(place, memory_.get() + range.offset);
+        line_of_clflush_.reset();
     } else {
         medium_.flush(place, memory_.get() + range.offset, range.length);
         if (has_instructions_)
@@ -229,6 +231,19 @@ const sim::PendingLines& MappedModel::pending_for(sim::Image& image) {
     if (has_sectors) sectors_ = sim::by_sectors(medium_.pending(), sector_bytes_, write_starts_);
     image.use_sectors(has_sectors ? &sectors_.sectors : nullptr);
     return has_sectors ? sectors_.proxies : medium_.pending();
+}
+
+sim::PendingLines MappedModel::settling_lines() const {
+    sim::PendingLines lines;
+    if (sector_bytes_ >= kLineBytes) return lines;
+    for (const auto& [line, stores] : medium_.pending()) {
+        const bool awaits_fence =
+            !stores.flushed.empty() ||
+            std::ranges::count(stores.units, Unit::Kind::non_temporal, &Unit::kind) != 0;
+        if (line_of_clflush_ ? line == *line_of_clflush_ : awaits_fence)
+            lines.emplace(line, stores);
+    }
+    return lines;
 }
 
 bool MappedModel::is_unadded(const explain::Finding::Store& store) const {

@@ -44,6 +44,8 @@ class MappedModel {
     // What a crash leaves open now. It stays valid until the next event. The image is prepared for
     // it, since on a disk these lines are the proxies of sectors.
     const sim::PendingLines& pending_for(sim::Image& image);
+    // The pending lines that become durable at this crash point. It is empty on a disk.
+    sim::PendingLines settling_lines() const;
     // The length of the output so far.
     uint64_t printed() const { return printed_; }
     // Identifies the initial content, and all calls so far with their ranges, but no stored values.
@@ -97,6 +99,7 @@ class MappedModel {
     std::set<std::pair<uint64_t, uint64_t>> unadded_;  // words, and the index of their write
     bool has_instructions_ = false;
     FlushHistory flushes_;
+    std::optional<uint64_t> line_of_clflush_;  // It is set while that takes effect.
     uint64_t printed_ = 0;
     uint64_t acknowledgements_ = 0;
     std::map<uint64_t, uint64_t> promised_at_;  // the sequence number of the next store

@@ -89,6 +89,15 @@ void Search::deepen(const Point& point, std::span<const sim::PendingLines> subse
     }
 }
 
+void Search::deepen_with_focus(const Point& point, const sim::PendingLines& subset) {
+    if (images_at(point.number) == 0) {
+        point.image.begin(point.live, point.lines);
+        try_image(point, is_pass_certain());
+        point.image.undo();
+    }
+    deepen(point, {&subset, 1});
+}
+
 void Search::lose_recent_lines(const Point& point) {
     if (progress_at(point.number).is_finished || !admits(false)) return;
     std::map<uint64_t, uint64_t, std::greater<>> by_last_store;

@@ -85,6 +85,8 @@ class Search {
     bool try_image(const Point& point, bool is_certain);  // Returns false if it was tried before.
     // Tries this pass's images of each of the `subsets` of the lines, and then of all lines.
     void deepen(const Point& point, std::span<const sim::PendingLines> subsets = {});
+    // The same with one subset, which follows the image in which nothing survives.
+    void deepen_with_focus(const Point& point, const sim::PendingLines& subset);
     // Follows deepen(). It tries the images that lack only one of the lines that were stored last.
     // A sample of all lines rarely has them if many older lines are never flushed, such as locks.
     void lose_recent_lines(const Point& point);
