@@ -5,38 +5,49 @@
 #include <algorithm>
 
 #include "crashkit/crash/code_place.hpp"
+#include "crashkit/crash/fields.hpp"
+#include "crashkit/crash/process_mappings.hpp"
 
 namespace cinnabar::crash {
 
 namespace {
 
-// Names the caller. If that is a library of PMDK, it also names that library's caller.
-std::string text_of(std::vector<void*>::const_iterator frame,
-                    std::vector<void*>::const_iterator end) {
-    std::string text;
+std::vector<CodePlace> callers_in(std::vector<void*>::const_iterator frame,
+                                  std::vector<void*>::const_iterator end) {
+    std::vector<CodePlace> callers;
     for (; frame != end; ++frame) {
-        const CodePlace one = code_place(*frame);
+        CodePlace one = code_place(*frame);
         if (one.object.starts_with("libcinnabar_crash_preload")) continue;  // a wrapper
-        const bool library = one.object.starts_with("libpmem");
-        const std::string name = one.function.empty() || !one.source.empty()
-                                     ? one.text()
-                                     : one.object + " (" + one.function + ")";
-        if (text.empty() || !library) text += (text.empty() ? " by " : ", for ") + name;
-        if (!library) break;
+        const bool is_library = one.object.starts_with("libpmem");
+        // The loader's path may be relative, and it has none for the program.
+        const auto address = reinterpret_cast<uintptr_t>(*frame);
+        if (!one.path.starts_with('/') || one.path.starts_with("/proc/"))
+            for (const ProcessMapping& mapping : mappings_in(address - 1, address))
+                one.path = mapping.path;
+        if (callers.empty() || !is_library) callers.push_back(std::move(one));
+        if (!is_library) break;
     }
-    return text;
+    return callers;
 }
 
 }  // namespace
+
+// The first backtrace loads a library, which calls malloc.
+CallPlaces::CallPlaces(bool is_packed) : is_packed_(is_packed) {
+    void* frame = nullptr;
+    ::backtrace(&frame, 1);
+}
 
 const std::string& CallPlaces::of(const Call& call) {
     constexpr int kFramesMax = 24;
     std::vector<void*> frames(kFramesMax);
     frames.resize(static_cast<size_t>(::backtrace(frames.data(), kFramesMax)));
     const auto [known, is_new] = by_stack_.try_emplace(frames);
-    if (is_new)
-        known->second = call.function + text_of(std::ranges::find(frames, call.from), frames.end());
-    return known->second;
+    if (!is_new) return known->second;
+    const CallPlace place{call.function,
+                          callers_in(std::ranges::find(frames, call.from), frames.end())};
+    return known->second =
+               is_packed_ ? std::string(CallPlace::kMarker) + packed(place) : place.text();
 }
 
 }  // namespace cinnabar::crash

@@ -18,10 +18,15 @@ struct Call {
 
 class CallPlaces {
   public:
+    // If `is_packed`, a name is a packed CallPlace, whose text another process looks up. That suits
+    // a call in a signal handler.
+    explicit CallPlaces(bool is_packed);
+
     // The calling thread is in that call.
     const std::string& of(const Call& call);
 
   private:
+    const bool is_packed_;
     std::map<std::vector<void*>, std::string> by_stack_;
 };
 

@@ -21,8 +21,23 @@ std::string hexadecimal(uintptr_t number) {
 
 }  // namespace
 
+std::string CodePlace::source() const {
+    return object.empty() ? "" : source_line(path, address);
+}
+
 std::string CodePlace::text() const {
-    return object.empty() ? offset : object + "+" + offset + source;
+    return object.empty() ? offset : object + "+" + offset + source();
+}
+
+std::string CallPlace::text() const {
+    std::string text = function;
+    for (const CodePlace& one : callers) {
+        text += &one == callers.data() ? " by " : ", for ";
+        text += one.function.empty() || !one.source().empty()
+                    ? one.text()
+                    : one.object + " (" + one.function + ")";
+    }
+    return text;
 }
 
 CodePlace code_place(const void* behind) {
@@ -34,10 +49,9 @@ CodePlace code_place(const void* behind) {
         return {"", hexadecimal(address), "", ""};
     const auto* object = static_cast<const link_map*>(found);
     const char* path = object->l_name[0] == '\0' ? "/proc/thread-self/exe" : object->l_name;
-    CodePlace place{info.dli_fname,
-                    hexadecimal(address - reinterpret_cast<uintptr_t>(info.dli_fbase)),
-                    info.dli_sname == nullptr ? "" : info.dli_sname,
-                    source_line(path, address - object->l_addr)};
+    CodePlace place{
+        info.dli_fname, hexadecimal(address - reinterpret_cast<uintptr_t>(info.dli_fbase)),
+        info.dli_sname == nullptr ? "" : info.dli_sname, path, address - object->l_addr};
     place.object.erase(0, place.object.rfind('/') + 1);
     return place;
 }

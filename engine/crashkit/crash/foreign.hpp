@@ -2,6 +2,7 @@
 // stored there since the last such call, and from where such a call came.
 #pragma once
 
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -42,6 +43,9 @@ class Foreign {
     // Other threads may be in such a call for one that was watched before; when this returns, none
     // is.
     static void wait_for_visitors();
+    // Calls `map`, and shows the mapping to the watched one. It does that once if such calls nest.
+    static void* map_with(decltype(&::mmap) map, void* at, size_t length, int prot, int flags,
+                          int file, off_t offset);
     // Calls `use` if a file is being recorded, and the calling thread is the recorded one.
     static void with_recorder(const std::function<void(Recorder&)>& use);
 
@@ -146,7 +150,7 @@ class Foreign {
     std::optional<KeptFile> file_;
     struct stat status_ = {};  // as it was attached
     std::atomic<bool> given_up_ = false;
-    CallPlaces places_;
+    CallPlaces places_{tracer_ != nullptr};
 };
 
 }  // namespace cinnabar::crash

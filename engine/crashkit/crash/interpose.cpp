@@ -109,6 +109,8 @@ void fence(const Call& call) {
     if (const Recording foreign; foreign) foreign->fence(call);
 }
 
+thread_local bool is_mapping = false;
+
 void* note_mapping(void* at, size_t length, int prot, int flags, int file) {
     const Visit visit(false);
     Foreign* const foreign = visit.foreign();
@@ -203,6 +205,14 @@ void Foreign::with_recorder(const std::function<void(Recorder&)>& use) {
     if (const Recording foreign; foreign) use(foreign->recorder_);
 }
 
+void* Foreign::map_with(decltype(&::mmap) map, void* at, size_t length, int prot, int flags,
+                        int file, off_t offset) {
+    if (std::exchange(is_mapping, true)) return map(at, length, prot, flags, file, offset);
+    void* const mapping = map(at, length, prot, flags, file, offset);
+    is_mapping = false;
+    return crash::note_mapping(mapping, length, prot, flags, file);
+}
+
 void Foreign::wait_for_visitors() {
     while (visitors != visits_of_this_thread) ::usleep(100);
 }
@@ -216,7 +226,6 @@ using cinnabar::crash::Foreign;
 using cinnabar::crash::is_mapped;
 using cinnabar::crash::next;
 using cinnabar::crash::note_file_sync;
-using cinnabar::crash::note_mapping;
 using cinnabar::crash::persist;
 using cinnabar::crash::Recording;
 using cinnabar::crash::set;
@@ -283,11 +292,11 @@ int fdatasync(int fd) {
 }
 
 void* mmap(void* addr, size_t len, int prot, int flags, int fd, off_t offset) noexcept {
-    return note_mapping(NEXT(mmap)(addr, len, prot, flags, fd, offset), len, prot, flags, fd);
+    return Foreign::map_with(NEXT(mmap), addr, len, prot, flags, fd, offset);
 }
 
 void* mmap64(void* addr, size_t len, int prot, int flags, int fd, off64_t offset) noexcept {
-    return note_mapping(NEXT(mmap64)(addr, len, prot, flags, fd, offset), len, prot, flags, fd);
+    return Foreign::map_with(NEXT(mmap64), addr, len, prot, flags, fd, offset);
 }
 
 int pmem_is_pmem(const void* addr, size_t len) {

@@ -247,13 +247,16 @@ class End(CrashRun):
         behind = "; its stores since the last crash point were not tested"
         for how, said in (("dies", "the workload died: Killed" + behind),
                           ("aborts", "the workload died: Aborted" + behind),
-                          ("leaves",
-                           "the process that maps the file died or called _exit" + behind),
                           ("exits_3", "the workload exited with code 3")):
             done = self.ledger(IO, how)
             self.assertTrue(done.stdout.endswith(f"\nno violation, but {said}\n"), done.stdout)
             self.assertEqual(done.stderr, f"cinnabar: {said}\n")
             os.remove(self.file)
+        self.ledger(OK, "leaves")
+        os.remove(self.file)
+        self.assertIn("the process that maps the file died or called _exit" + behind,
+                      self.ledger(IO, "leaves", "--printed-only").stderr)
+        os.remove(self.file)
         self.ledger(OK, "forks")
         done = self.run_crash(IO, ["sh", "-c", "kill -9 $$"], "true")
         self.assertIn("the workload died: Killed, and there is no report", done.stderr)

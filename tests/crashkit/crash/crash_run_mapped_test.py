@@ -106,7 +106,7 @@ class Search(Mapped):
         """Each image comes with the output of its crash point."""
         log = Path(self.images, "log")
         tried = []
-        for code, end in (OK, ""), (IO, "view.flush(); os._exit(0)"):
+        for code, end in (OK, ""), (IO, "view.flush(); os.kill(os.getpid(), 9)"):
             log.write_text("")
             report = self.report(code, ROUNDS + end, f'cat - "$image" | cksum >> {log}', images=80)
             tried.append(set(log.read_text().splitlines()))

@@ -1,6 +1,7 @@
 #include "mapped_recording.hpp"
 
 #include <algorithm>
+#include <sstream>
 
 #include "preload/recording_file.hpp"
 
@@ -23,6 +24,7 @@ bool is_subsequence(std::string_view part, std::string_view whole) {
 MappedRecording::MappedRecording(const Notes& notes)
     : path_(notes.path_of(kRecordingNote)),
       environment_(notes.take(kEnvironmentNote)),
+      missing_end_(notes.take(kEndNote)),
       observations_(decode_observations(notes.take(kObservationsNote))) {
     summarise();
     std::string observed;
@@ -53,7 +55,7 @@ Result<void> MappedRecording::play(const crash::Sink& sink,
     auto print = prints_.begin();
     uint64_t events = 0;
     const auto readable = [this](const std::string& text) { return names_.readable(text); };
-    return play_recording_file(path_, readable, [&](const Event& event) {
+    const crash::Sink with_prints = [&](const Event& event) {
         const uint64_t date = events++;
         if (event.kind > Event::Kind::content && event.kind < Event::Kind::problem) {
             Event printed{Event::Kind::print};
@@ -63,18 +65,16 @@ Result<void> MappedRecording::play(const crash::Sink& sink,
             if (on_date) on_date(date);
         }
         if (event.kind != Event::Kind::print || prints_.empty()) sink(event);
-    });
+    };
+    auto played = play_recording_file(path_, readable, with_prints);
+    std::istringstream end(missing_end_);
+    if (played) crash::play_recording(end, with_prints);
+    return played;
 }
 
 std::string MappedRecording::last_image() const {
     std::string image;
-    (void)play([&](const Event& event) {
-        if (event.kind == Event::Kind::attach) image.resize(event.number);
-        if (event.kind != Event::Kind::content && event.kind != Event::Kind::store) return;
-        size_t used = 0;
-        for (const auto& [offset, length] : event.ranges)
-            image.replace(offset, length, event.bytes, std::exchange(used, used + length), length);
-    });
+    (void)play([&](const Event& event) { apply_to_image(event, image); });
     return image;
 }
 

@@ -36,7 +36,7 @@ class MappedRecording {
   private:
     void summarise();
 
-    const std::string path_, environment_;
+    const std::string path_, environment_, missing_end_;
     const std::vector<Observation> observations_;
     std::vector<Observation> prints_;  // If there are any, they replace those of the recording.
     std::string output_;

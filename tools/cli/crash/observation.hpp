@@ -17,6 +17,10 @@ namespace cinnabar::tool {
 inline constexpr const char* kObservationsNote = "observations";
 inline constexpr const char* kStatusNote = "status.txt";
 inline constexpr const char* kUntracedNote = "untraced.txt";
+// The events that a process could not record, because it has run no exit handler.
+inline constexpr const char* kEndNote = "end";
+// It exists if a process has died of SIGSEGV.
+inline constexpr const char* kSegmentationFaultNote = "segmentation-fault.txt";
 
 struct Observation {
     enum class Kind : uint8_t {
@@ -28,6 +32,7 @@ struct Observation {
         hidden_reply,  // As Replies::Date::may_hide_early_reply.
         special,       // A directory, a symbolic link or the like has appeared or disappeared.
         fault,         // A process has died of a memory fault, which `bytes` describes.
+        boot_id,       // A process has read the kernel's boot id.
     };
 
     Kind kind = Kind::print;

@@ -1,15 +1,21 @@
 #include "place_names.hpp"
 
+#include "crashkit/crash/code_place.hpp"
 #include "crashkit/crash/source_line.hpp"
 
 namespace cinnabar::tool {
 
 std::string PlaceNames::readable(const std::string& text) {
-    const size_t marker = text.find(InstructionPlace::kMarker);
-    if (marker == std::string::npos) return text;
-    crash::FieldReader fields{
-        std::string_view(text).substr(marker + InstructionPlace::kMarker.size())};
-    return text.substr(0, marker) + name_of(fields.next<InstructionPlace>());
+    const size_t zero = text.find('\0');
+    if (zero == std::string::npos || zero == 0) return text;
+    const std::string_view marker = std::string_view(text).substr(zero - 1, 2);
+    crash::FieldReader fields{std::string_view(text).substr(zero + 1)};
+    if (marker == InstructionPlace::kMarker)
+        return text.substr(0, zero - 1) + name_of(fields.next<InstructionPlace>());
+    if (marker != crash::CallPlace::kMarker) return text;
+    const auto [known, is_new] = calls_.try_emplace(std::string(fields.bytes));
+    if (is_new) known->second = fields.next<crash::CallPlace>().text();
+    return text.substr(0, zero - 1) + known->second;
 }
 
 std::string PlaceNames::name_of(const InstructionPlace& place) {

@@ -11,7 +11,7 @@ namespace cinnabar::tool {
 
 class PlaceNames {
   public:
-    // Replaces the encoded InstructionPlace in the text of an event, if it has one.
+    // Replaces the encoded InstructionPlace or CallPlace in the text of an event, if it has one.
     std::string readable(const std::string& text);
 
   private:
@@ -19,6 +19,7 @@ class PlaceNames {
     const std::vector<std::string>& lines_of(const InstructionPlace::Frame& frame);
 
     std::map<std::pair<std::string, uint64_t>, std::vector<std::string>> lines_;
+    std::map<std::string, std::string> calls_;  // By their packed form.
 };
 
 }  // namespace cinnabar::tool

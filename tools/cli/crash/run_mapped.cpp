@@ -38,6 +38,24 @@ constexpr const char* kLeftNote = "left.txt";  // the mark of the file at the en
 constexpr const char* kFailedCall =
     "a system call of the workload failed with EFAULT, probably because the kernel cannot write to "
     "the file's mapping while stores are traced; give that call other memory (setvbuf for stdio)";
+constexpr const char* kUnseenMapping =
+    "the file was mapped by a system call that bypasses the C library, so the flushes before the "
+    "first call of libpmem or msync were not traced; map it with the C library's mmap";
+constexpr const char* kBlockedFaults =
+    "limit: a thread that has blocked SIGSEGV dies when it stores to the file or flushes it; if "
+    "the "
+    "workload dies only under this command, leave that signal unblocked, or use --calls-only";
+
+// Why the recording proves nothing, even if all of its images pass.
+std::optional<std::string> reason_for_no_verdict(const Notes& notes) {
+    if (notes.read(kFailedCallNote)) return kFailedCall;
+    if (notes.read(kUnseenMappingNote)) return kUnseenMapping;
+    return std::nullopt;
+}
+
+bool may_have_died_of_tracing(const Notes& notes) {
+    return notes.read(kGuardedNote) && notes.read(kSegmentationFaultNote);
+}
 
 void clear(const Notes& notes) {
     std::error_code ignored;
@@ -184,6 +202,7 @@ class CommandTest {
             "two programs of the recovery command store to the image, and only one is traced";
         if (notes.read(kTogetherNote)) return fail(Errc::io, kTwoPrograms);
         if (const auto unseen = notes.read(kUnseenNote)) return fail(Errc::io, *unseen);
+        if (notes.read(kUnseenMappingNote)) return fail(Errc::io, kUnseenMapping);
         if (notes.read(kFailedCallNote))
             return fail(Errc::io, "a system call of the traced recovery failed with EFAULT");
         const std::string untraced = notes.read(kSecondNote) ? kTwoPrograms
@@ -300,7 +319,10 @@ Result<void> check_recorded(const RunRequest& request, const Result<std::string>
         Interruption::has_come() && (!recording.exists() || !request.replay.empty());
     if (ends_now && ending->empty()) return fail(Errc::io, Interruption::text());
     if (ends_now || (!recording.exists() && !ending->empty()))
-        return fail(Errc::not_found, *ending + ", and there is no report");
+        return fail(Errc::not_found, *ending + ", and there is no report" +
+                                         (may_have_died_of_tracing(request.notes())
+                                              ? std::string("; ") + kBlockedFaults
+                                              : ""));
     if (recording.exists())
         return recording.check_complete().and_then(
             [&] { return check_last_note(request.notes()); });
@@ -382,6 +404,12 @@ void add_remarks(const RunRequest& request, const MappedRecording& recording,
     remark_if(request.traces_calls_only || !kCanTraceInstructions,
               "the program's own flush instructions were not traced, and libpmem2 was left to sync "
               "the sectors of a disk");
+    remark_if(may_have_died_of_tracing(request.notes()), kBlockedFaults);
+    remark_if(
+        !report.clean() &&
+            std::ranges::count(observed, Observation::Kind::boot_id, &Observation::kind) != 0,
+        "limit: the workload reads the kernel's boot id, which the recovery finds unchanged; "
+        "a program that then trusts data without a sync needs --dir, which gives it a new id");
     remark_if(request.notes().read(kTransactionsNote).has_value(), kTransactionsRemark);
     remark_if(request.notes().read(kEarlyStoresNote).has_value(),
               "limit: not all stores before the program's first flush were traced, so no image has "
@@ -438,11 +466,10 @@ Result<crash::Report> test_file(const RunRequest& request) {
     if (const auto usable = check_recorded(request, ending, recording); !usable)
         return fail(usable.error());
     const auto other_files = side_files.remark(request.notes().read(kPathNote).value_or(""));
-    const bool has_failed_call = request.notes().read(kFailedCallNote).has_value();
-    auto report =
-        has_failed_call ? report_without_verdict(kFailedCall) : search(request, recording);
+    const auto no_verdict = reason_for_no_verdict(request.notes());
+    auto report = no_verdict ? report_without_verdict(*no_verdict) : search(request, recording);
     if (!report) return report;
-    if (const auto unseen = request.notes().read(kUnseenNote); unseen && !has_failed_call) {
+    if (const auto unseen = request.notes().read(kUnseenNote); unseen && !no_verdict) {
         if (report->clean())
             report->remarks.push_back({*unseen, "", 1});
         else

@@ -116,9 +116,12 @@ std::string wait_for(pid_t first, const LeftoverProcesses& processes, const Reco
         // A tracer stays until all processes have ended.
         const auto noted = program.notes.read(kStatusNote);
         const bool has_first_ended = status || noted;
-        if (status && processes.running().empty())
-            return wrong_end(noted && !noted->empty() ? W_EXITCODE(0, std::atoi(noted->c_str()))
-                                                      : *status);
+        if (status && processes.running().empty()) {
+            if (noted && !noted->empty()) status = W_EXITCODE(0, std::atoi(noted->c_str()));
+            if (WIFSIGNALED(*status) && WTERMSIG(*status) == SIGSEGV)
+                program.notes.write(kSegmentationFaultNote);
+            return wrong_end(*status);
+        }
         if (Interruption::signals_so_far() > earlier_signals)
             return Interruption::text() + processes.kill();
         if (status && !program.waits_for_descendants) return processes.kill();

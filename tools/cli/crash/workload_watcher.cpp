@@ -17,9 +17,11 @@
 #include "crashkit/crash/file_before.hpp"
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/paths.hpp"
+#include "crashkit/directory/record/boot_id.hpp"
 #include "crashkit/directory/record/replies.hpp"
 #include "crashkit/directory/record/tracer.hpp"
 #include "preload/recording_file.hpp"
+#include "recording_end.hpp"
 
 namespace cinnabar::tool {
 
@@ -137,13 +139,16 @@ class WorkloadWatcher final : public traced::Observer {
     bool should_run_untraced() const { return first_process_ == 0 || is_untraceable_; }
 
     void note_faults(const traced::Ending& ending) {
-        for (const traced::Death& death : ending.deaths)
+        for (const traced::Death& death : ending.deaths) {
             if (death.is_fault())
                 observations_.add({.kind = Observation::Kind::fault, .bytes = death.text()});
+            if (death.signal == SIGSEGV) notes_.write(kSegmentationFaultNote);
+        }
     }
 
   private:
     enum class Target : uint8_t { other, output, side_file };
+    enum class WriterEnd : uint8_t { none, exit, exec };
 
     Next begin(const FileCall& call) override {
         if (first_process_ == 0) first_process_ = call.thread;
@@ -153,6 +158,8 @@ class WorkloadWatcher final : public traced::Observer {
             recording_ = os::File::open_quietly(call.path);
         }
         catch_up();
+        note_end_of_writer(call);
+        if (traced::opens_boot_id(call)) observations_.add({Observation::Kind::boot_id});
         if (replies_.should_postpone(call)) return Next::postpone;
         if (changes_special_file(call))
             observations_.add({Observation::Kind::special, events_at_step_.back(), call.path});
@@ -194,6 +201,17 @@ class WorkloadWatcher final : public traced::Observer {
         catch_up();
         replies_.thread_ended(thread);
         if (thread == first_process_) notes_.write(kStatusNote);
+        if (thread == writer_ && writer_end_ == WriterEnd::exit &&
+            RecordingHeader::of(recording_).has_ended == 0)
+            notes_.write(kEndNote, missing_end_of(recording_.path(), tested_));
+    }
+
+    // What another program does to the file after an exec is not recorded.
+    void note_end_of_writer(const FileCall& call) {
+        const bool is_exec = call.is("execve") || call.is("execveat");
+        if ((call.verb == Verb::exit || is_exec) && writer_end_ == WriterEnd::none &&
+            traced::ancestry_of(call.thread).process == writer_)
+            writer_end_ = is_exec ? WriterEnd::exec : WriterEnd::exit;
     }
 
     void give_up_if_untraceable(pid_t thread) {
@@ -227,6 +245,8 @@ class WorkloadWatcher final : public traced::Observer {
     void catch_up() {
         if (writer_ == 0) return;
         const auto header = RecordingHeader::of(recording_);
+        if (header.events > 0 && events_at_step_.size() == 1)
+            tested_ = os::File::open_quietly(notes_.read(kPathNote).value_or(""));
         const auto step_to = [this](uint64_t events, bool is_sync) {
             if (events <= events_at_step_.back()) return;
             if (is_sync) steps_.syncs.emplace_back().time = traced::time_of(steps_.calls.size());
@@ -243,8 +263,9 @@ class WorkloadWatcher final : public traced::Observer {
     traced::Recording steps_{512};  // It has no sectors, and its calls are empty.
     traced::Replies replies_{steps_};
     std::vector<uint64_t> events_at_step_{0};
-    os::File recording_;
+    os::File recording_, tested_;
     pid_t writer_ = 0;  // The process that writes the recording.
+    WriterEnd writer_end_ = WriterEnd::none;
     pid_t first_process_ = 0;
     bool is_untraceable_ = false;
 };

@@ -23,8 +23,8 @@ target_link_libraries(cinnabar_crash_preload PRIVATE cinnabar_crash PkgConfig::P
                       Threads::Threads ${CMAKE_DL_LIBS})
 if(CINNABAR_ZYDIS)
     set(instructions breakpoints.cpp code_scanner.cpp fault_signal.cpp guarded_mappings.cpp
-                     instruction.cpp instruction_places.cpp instruction_tracer.cpp registers.cpp
-                     traced_calls.cpp)
+                     instruction.cpp instruction_places.cpp instruction_tracer.cpp lock_calls.cpp
+                     registers.cpp traced_calls.cpp)
     list(TRANSFORM instructions PREPEND instructions/)
     target_sources(cinnabar_crash_preload PRIVATE ${instructions})
     target_link_libraries(cinnabar_crash_preload PRIVATE ${CINNABAR_ZYDIS})

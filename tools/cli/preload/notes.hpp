@@ -34,6 +34,9 @@ inline constexpr const char* kChildNote = "child.txt";
 inline constexpr const char* kUnseenNote = "unseen.txt";
 // It exists if a system call has failed with EFAULT while stores were traced.
 inline constexpr const char* kFailedCallNote = "failed-call.txt";
+// These exist if stores were traced, and if a program with flushes has mapped the file unseen.
+inline constexpr const char* kGuardedNote = "guarded.txt";
+inline constexpr const char* kUnseenMappingNote = "unseen-mapping.txt";
 // These exist if the program has hardware transactions, and if it has made too many stores before
 // its first flush for all of them to be traced.
 inline constexpr const char* kTransactionsNote = "transactions.txt";

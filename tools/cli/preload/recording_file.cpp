@@ -59,6 +59,7 @@ bool RecordingWriter::append(crash::Event event) {
     const uint64_t events = header_->events + 1;
     if (event.makes_durable()) std::atomic_ref(header_->until_durable).store(events);
     std::atomic_ref(header_->events).store(events);
+    if (event.kind == crash::Event::Kind::end) header_->has_ended = 1;
     return true;
 }
 
@@ -66,6 +67,15 @@ void RecordingWriter::discard() {
     if (header_ == nullptr) return;
     *std::exchange(header_, nullptr) = {};
     (void)os::File(file_.get(), path()).resize(0);
+}
+
+void apply_to_image(const crash::Event& event, std::string& image) {
+    using Kind = crash::Event::Kind;
+    if (event.kind == Kind::attach) image.resize(event.number);
+    if (event.kind != Kind::content && event.kind != Kind::store) return;
+    size_t used = 0;
+    for (const auto& [offset, length] : event.ranges)
+        image.replace(offset, length, event.bytes, std::exchange(used, used + length), length);
 }
 
 Result<void> play_recording_file(const std::string& path,

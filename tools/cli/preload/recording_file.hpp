@@ -14,6 +14,7 @@ namespace cinnabar::tool {
 struct RecordingHeader {
     uint64_t events = 0;         // The complete ones. It is 0 after a failure.
     uint64_t until_durable = 0;  // The count up to the last event that has made something durable.
+    uint64_t has_ended = 0;
 
     static RecordingHeader of(const os::File& file) {
         return file.read_value<RecordingHeader>(0).value_or(RecordingHeader());
@@ -42,6 +43,9 @@ class RecordingWriter {
     uint64_t file_bytes_ = 0;
     std::unordered_map<std::string, size_t> text_numbers_;
 };
+
+// Applies an event to the content of the tested file, which is empty at first.
+void apply_to_image(const crash::Event& event, std::string& image);
 
 // `readable` converts each distinct text of the events. Errors: io.
 Result<void> play_recording_file(const std::string& path,

@@ -130,6 +130,11 @@ bool Breakpoints::scan(Object& object) {
     });
 }
 
+bool Breakpoints::has_cached_flushes() const {
+    return std::ranges::any_of(
+        objects_, [](const Object& object) { return std::ranges::any_of(object.sites, is_flush); });
+}
+
 bool Breakpoints::is_traced(uintptr_t address, Effect effect) const {
     return std::ranges::any_of(objects_, [&](const Object& object) {
         const uintptr_t linked = address - object.bias;

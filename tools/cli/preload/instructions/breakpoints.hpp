@@ -23,6 +23,7 @@ class Breakpoints {
     // stores.
     bool scan_new_objects();
     bool has_flushes() const { return has_flushes_; }  // Non-temporal stores count too.
+    bool has_cached_flushes() const;                   // Here they do not.
     bool has_transactions() const { return has_transactions_; }
     // Whether the scan has found such an instruction at this address.
     bool is_traced(uintptr_t address, Effect effect) const;

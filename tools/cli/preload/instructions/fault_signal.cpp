@@ -1,9 +1,13 @@
 #include "fault_signal.hpp"
 
+#include <poll.h>
 #include <pthread.h>
+#include <sys/epoll.h>
+#include <sys/select.h>
 #include <unistd.h>
 
 #include <cerrno>
+#include <ctime>
 
 #include "crashkit/crash/recording_lock.hpp"
 #include "next_function.hpp"
@@ -78,12 +82,35 @@ const sigset_t* without_faults(const sigset_t* signals, sigset_t& copy) {
     return &copy;
 }
 
-}  // namespace
-
-void set_fault_handler(FaultHandler handler) {
-    sigset_t faults = {};  // The process may have inherited a mask.
+void unblock_faults() {
+    sigset_t faults = {};
     ::sigaddset(&faults, SIGSEGV);
     ::pthread_sigmask(SIG_UNBLOCK, &faults, nullptr);
+}
+
+// The C library starts the thread of a timer with all signals blocked. The copy of the event is
+// never freed, because such a thread may still start after the timer's deletion.
+sigevent* with_faults_unblocked(sigevent* event, sigevent& changed) {
+    if (event == nullptr || event->sigev_notify != SIGEV_THREAD || fault_handler == nullptr)
+        return event;
+    changed = *event;
+    changed.sigev_value.sival_ptr = new sigevent(*event);
+    changed.sigev_notify_function = [](sigval value) {
+        const auto* original = static_cast<const sigevent*>(value.sival_ptr);
+        unblock_faults();
+        original->sigev_notify_function(original->sigev_value);
+    };
+    return &changed;
+}
+
+}  // namespace
+
+uint64_t kernel_mask_without_faults(uint64_t mask) {
+    return fault_handler == nullptr ? mask : mask & ~(uint64_t{1} << (SIGSEGV - 1));
+}
+
+void set_fault_handler(FaultHandler handler) {
+    unblock_faults();  // The process may have inherited a mask.
     fault_handler = handler;
 }
 
@@ -99,6 +126,7 @@ void catch_faults() {
 
 using cinnabar::tool::change_action;
 using cinnabar::tool::change_fault_handler;
+using cinnabar::tool::with_faults_unblocked;
 using cinnabar::tool::without_faults;
 
 #pragma GCC visibility push(default)
@@ -135,6 +163,37 @@ int sigsuspend(const sigset_t* set) {
     sigset_t copy = {};
     return NEXT_FUNCTION(sigsuspend)(without_faults(set, copy));
 }
+
+// NOLINTBEGIN(readability-inconsistent-declaration-parameter-name)
+int pthread_attr_setsigmask_np(pthread_attr_t* attributes, const sigset_t* mask) {
+    sigset_t copy = {};
+    return NEXT_FUNCTION(pthread_attr_setsigmask_np)(attributes, without_faults(mask, copy));
+}
+
+// A handler that interrupts one of the next three runs with its mask.
+int ppoll(pollfd* files, nfds_t count, const timespec* timeout, const sigset_t* mask) {
+    sigset_t copy = {};
+    return NEXT_FUNCTION(ppoll)(files, count, timeout, without_faults(mask, copy));
+}
+
+int pselect(int count, fd_set* readable, fd_set* writable, fd_set* exceptional,
+            const timespec* timeout, const sigset_t* mask) {
+    sigset_t copy = {};
+    return NEXT_FUNCTION(pselect)(count, readable, writable, exceptional, timeout,
+                                  without_faults(mask, copy));
+}
+
+int epoll_pwait(int poller, epoll_event* events, int count, int timeout, const sigset_t* mask) {
+    sigset_t copy = {};
+    return NEXT_FUNCTION(epoll_pwait)(poller, events, count, timeout, without_faults(mask, copy));
+}
+
+int timer_create(clockid_t clock, sigevent* event, timer_t* timer) noexcept {
+    sigevent changed = {};
+    return NEXT_VERSION(timer_create, "GLIBC_2.3.3")(clock, with_faults_unblocked(event, changed),
+                                                     timer);
+}
+// NOLINTEND(readability-inconsistent-declaration-parameter-name)
 
 }  // extern "C"
 #pragma GCC visibility pop

@@ -6,6 +6,7 @@
 #include <ucontext.h>
 
 #include <csignal>
+#include <cstdint>
 
 namespace cinnabar::tool {
 
@@ -15,5 +16,8 @@ void set_fault_handler(FaultHandler handler);
 
 // Installs the handler, unless that is done. The caller holds the RecordingLock.
 void catch_faults();
+
+// For a set of blocked signals in the kernel's form.
+uint64_t kernel_mask_without_faults(uint64_t mask);
 
 }  // namespace cinnabar::tool

@@ -11,6 +11,7 @@
 #include <bit>
 #include <utility>
 
+#include "preload/system_call.hpp"
 #include "registers.hpp"
 
 namespace cinnabar::tool {
@@ -55,6 +56,13 @@ Effect effect_of(const ZydisDecodedInstruction& one) {
     return std::ranges::count(kNonTemporal, name) != 0 ? Effect::non_temporal : Effect::other;
 }
 
+// These store state that a signal handler does not restore, such as tiles and protection keys.
+bool has_variable_size(const ZydisDecodedInstruction& one) {
+    return one.meta.category == ZYDIS_CATEGORY_XSAVE ||
+           one.meta.category == ZYDIS_CATEGORY_XSAVEOPT ||
+           one.meta.category == ZYDIS_CATEGORY_AMX_TILE;
+}
+
 struct Decoded {
     explicit Decoded(std::span<const uint8_t> code) {
         const ZydisDecoder decoder = long_mode_decoder();
@@ -76,13 +84,11 @@ struct Decoded {
         return found;
     }
     // The registers of an address do not count.
-    bool has_register(const auto& predicate) const {
-        return std::ranges::any_of(operands(), [&](const ZydisDecodedOperand& one) {
-            return one.type == ZYDIS_OPERAND_TYPE_REGISTER && predicate(one.reg.value);
-        });
-    }
     bool uses(ZydisRegister whole) const {
-        return has_register([=](ZydisRegister part) { return whole_register(part) == whole; });
+        return std::ranges::any_of(operands(), [&](const ZydisDecodedOperand& one) {
+            return one.type == ZYDIS_OPERAND_TYPE_REGISTER &&
+                   whole_register(one.reg.value) == whole;
+        });
     }
 
     ZydisDecodedInstruction head = {};
@@ -112,8 +118,8 @@ const void* executable_copy(std::span<const uint8_t> code) {
     constexpr size_t kSlotBytes = ZYDIS_MAX_INSTRUCTION_LENGTH + 1, kBytes = size_t{4} << 20;
     constexpr uint8_t kReturn = 0xC3;
     static const long memory =
-        ::syscall(SYS_mmap, nullptr, kBytes, PROT_READ | PROT_WRITE | PROT_EXEC,
-                  MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0L);
+        direct_system_call(SYS_mmap, {0, kBytes, PROT_READ | PROT_WRITE | PROT_EXEC,
+                                      MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0});
     static std::atomic<size_t> used = 0;
     const size_t offset = used.fetch_add(kSlotBytes);
     if (memory == -1 || offset >= kBytes) return nullptr;
@@ -152,11 +158,12 @@ std::optional<Instruction> Instruction::decode(std::span<const uint8_t> code) {
     one.operand_bytes_ = 1;
     if (one.effect_ == Effect::flush || one.effect_ == Effect::ordered_flush) return one;
 
+    if (has_variable_size(head)) return std::nullopt;
     one.operand_bytes_ = memory->size / 8;
     one.is_repeated_ = (head.attributes & ZYDIS_ATTRIB_HAS_REP) != 0;
-    one.has_vectors_ = decoded.has_register([](ZydisRegister part) {
-        return part > ZYDIS_REGISTER_R15 && part != ZYDIS_REGISTER_RFLAGS;
-    });
+    // Not every register that an instruction stores is among its operands, as with fxsave.
+    one.has_vectors_ =
+        head.meta.isa_ext != ZYDIS_ISA_EXT_BASE && head.meta.isa_ext != ZYDIS_ISA_EXT_LONGMODE;
     if (head.meta.category == ZYDIS_CATEGORY_BITBYTE && head.operand_count_visible == 2 &&
         decoded.all[1].type == ZYDIS_OPERAND_TYPE_REGISTER)
         one.bit_offset_ = decoded.all[1].reg.value;

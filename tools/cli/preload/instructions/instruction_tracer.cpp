@@ -41,6 +41,10 @@ InstructionTracer* InstructionTracer::for_workload() {
     return is_needed && !RecordingLock::is_held() ? the_tracer : nullptr;
 }
 
+bool InstructionTracer::exists() {
+    return the_tracer != nullptr;
+}
+
 bool InstructionTracer::guards(AddressRange range) const {
     if (!mappings_.may_overlap(range)) return false;
     const RecordingLock lock;
@@ -51,7 +55,8 @@ void InstructionTracer::guard() {
     const Foreign* foreign = Foreign::watched();
     if (!breakpoints_.has_flushes() || foreign == nullptr || foreign->has_given_up()) return;
     catch_faults();
-    has_guarded_ = is_guarding_ = true;
+    is_guarding_ = true;
+    if (!std::exchange(has_guarded_, true)) notes_.write(kGuardedNote);
     if (breakpoints_.has_transactions()) notes_.write(kTransactionsNote);
     breakpoints_.disable(Effect::non_temporal);
     if (!mappings_.guard([&](const auto& mapping) { return foreign->concerns(mapping); }))
@@ -124,8 +129,9 @@ void InstructionTracer::after_making_executable(AddressRange range) {
 void InstructionTracer::before_call(const crash::Call& call, const std::string& place) {
     look_for_failed_call();
     is_on_disk_ = is_on_disk_.value_or(true) && call.is_sync();
-    is_file_mapped_ = true;
+    const bool has_missed_mapping = !is_file_mapped_.exchange(true);
     breakpoints_.scan_new_objects();
+    if (has_missed_mapping && breakpoints_.has_cached_flushes()) notes_.write(kUnseenMappingNote);
     if (is_on_disk_ != true) doubt(breakpoints_.doubt());
     if (!held_.empty()) has_call_dropped_stores_ = true;
     held_.clear();

@@ -27,6 +27,7 @@ class InstructionTracer final : public crash::StoreTracer {
   public:
     explicit InstructionTracer(Notes notes);
 
+    static bool exists();
     // Returns null until the file is mapped, and for the tester's own calls. The functions from
     // here to the overrides take the lock themselves.
     static InstructionTracer* for_workload();

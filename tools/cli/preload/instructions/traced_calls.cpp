@@ -1,25 +1,27 @@
 // The functions of the C library that the instruction tracer has to know of: those that change a
-// guarded mapping or its file, load code, or execute a locked instruction.
-#include <pthread.h>
-#include <semaphore.h>
+// guarded mapping or its file, load code, or tell libpmem how to persist.
 #include <sys/mman.h>
 #include <sys/random.h>
-#include <sys/single_threaded.h>
 #include <sys/socket.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
 #include <cstdarg>
 #include <cstdio>
+#include <cstring>
 
+#include "fault_signal.hpp"
 #include "format/layout.hpp"
 #include "instruction_tracer.hpp"
 #include "next_function.hpp"
+#include "preload/system_call.hpp"
 
 namespace {
 
 using cinnabar::tool::AddressRange;
+using cinnabar::tool::direct_system_call;
 using cinnabar::tool::InstructionTracer;
+using cinnabar::tool::SystemCallArguments;
 
 bool is_guarded(void* at, size_t length) {
     const InstructionTracer* tracer = InstructionTracer::for_workload();
@@ -87,13 +89,42 @@ ssize_t note_write(const char* function, int file, ssize_t result) {
     return result;
 }
 
-void note_locked_instruction(const char* function) {
-    if (InstructionTracer* tracer = InstructionTracer::for_workload()) tracer->fence(function);
+void* map_directly(void* at, size_t length, int prot, int flags, int file, off_t offset) noexcept {
+    return reinterpret_cast<void*>(direct_system_call(
+        SYS_mmap,
+        {reinterpret_cast<long>(at), static_cast<long>(length), prot, flags, file, offset}));
 }
 
-// glibc omits the lock prefix until there is a second thread.
-void note_mutex(const char* function) {
-    if (__libc_single_threaded == 0) note_locked_instruction(function);
+// An allocator that has its own mmap, such as tcmalloc, makes these calls for the whole program.
+long traced_system_call(long number, SystemCallArguments arguments) {
+    void* const at = reinterpret_cast<void*>(arguments[0]);
+    const auto length = static_cast<size_t>(arguments[1]);
+    const auto call = [&] { return direct_system_call(number, arguments); };
+    uint64_t mask = 0;
+    switch (number) {
+        case SYS_mmap:
+            return reinterpret_cast<long>(cinnabar::crash::Foreign::map_with(
+                map_directly, at, length, static_cast<int>(arguments[2]),
+                static_cast<int>(arguments[3]), static_cast<int>(arguments[4]), arguments[5]));
+        case SYS_munmap: return unmapping(at, length, call);
+        case SYS_mremap:
+            return unmapping(at, std::max(length, static_cast<size_t>(arguments[2])), call);
+        case SYS_mprotect: return changing_mappings(at, length, call);
+        case SYS_rt_sigprocmask:
+            if (static_cast<int>(arguments[0]) == SIG_UNBLOCK || arguments[1] == 0) return call();
+            mask = cinnabar::tool::kernel_mask_without_faults(
+                *reinterpret_cast<const uint64_t*>(arguments[1]));
+            arguments[1] = reinterpret_cast<long>(&mask);
+            return call();
+        default: return call();
+    }
+}
+
+// The functions of a shared libpmem are replaced instead, and only for the tested file.
+bool is_asked_by_static_libpmem(std::string_view name, const void* caller) {
+    Dl_info object = {};
+    return name == "PMEM_IS_PMEM_FORCE" && InstructionTracer::exists() &&
+           ::dladdr(caller, &object) != 0 && std::strstr(object.dli_fname, "libpmem.so") == nullptr;
 }
 
 }  // namespace
@@ -215,25 +246,25 @@ ssize_t pwrite64(int fd, const void* buf, size_t n, off64_t offset) {
     return note_write("pwrite", fd, NEXT_FUNCTION(pwrite64)(fd, buf, n, offset));
 }
 
-// Replaces a function that takes one lock or semaphore.
-#define FENCING_FUNCTION(name, Lock, parameter, note)                             \
-    int name(Lock* parameter) noexcept { /* NOLINT(bugprone-macro-parentheses) */ \
-        note(#name);                                                              \
-        return NEXT_FUNCTION(name)(parameter);                                    \
-    }
+// NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name)
+long syscall(long number, ...) noexcept {
+    SystemCallArguments arguments = {};
+    va_list list;
+    va_start(list, number);
+    for (long& argument : arguments) argument = va_arg(list, long);
+    va_end(list);
+    return traced_system_call(number, arguments);
+}
 
-FENCING_FUNCTION(pthread_mutex_lock, pthread_mutex_t, mutex, note_mutex)
-FENCING_FUNCTION(pthread_mutex_trylock, pthread_mutex_t, mutex, note_mutex)
-FENCING_FUNCTION(pthread_mutex_unlock, pthread_mutex_t, mutex, note_mutex)
-FENCING_FUNCTION(pthread_rwlock_rdlock, pthread_rwlock_t, rwlock, note_locked_instruction)
-FENCING_FUNCTION(pthread_rwlock_wrlock, pthread_rwlock_t, rwlock, note_locked_instruction)
-FENCING_FUNCTION(pthread_rwlock_tryrdlock, pthread_rwlock_t, rwlock, note_locked_instruction)
-FENCING_FUNCTION(pthread_rwlock_trywrlock, pthread_rwlock_t, rwlock, note_locked_instruction)
-FENCING_FUNCTION(pthread_rwlock_unlock, pthread_rwlock_t, rwlock, note_locked_instruction)
-FENCING_FUNCTION(pthread_spin_lock, pthread_spinlock_t, lock, note_locked_instruction)
-FENCING_FUNCTION(pthread_spin_trylock, pthread_spinlock_t, lock, note_locked_instruction)
-FENCING_FUNCTION(pthread_barrier_wait, pthread_barrier_t, barrier, note_locked_instruction)
-FENCING_FUNCTION(sem_post, sem_t, sem, note_locked_instruction)
+// A libpmem that is linked statically then flushes by instructions, and does not call msync. The
+// variable is not set, since other libraries would obey it for all of their files.
+char* secure_getenv(const char* name) noexcept {
+    static std::array<char, 2> yes = {'1', '\0'};
+    char* const value = NEXT_FUNCTION(secure_getenv)(name);
+    if (value != nullptr || !is_asked_by_static_libpmem(name, __builtin_return_address(0)))
+        return value;
+    return yes.data();
+}
 
 }  // extern "C"
 #pragma GCC visibility pop
