@@ -344,8 +344,9 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
             const Engine* outer;
             ~Restore() { notifying = outer; }
         } restore{std::exchange(notifying, this)};
+        const LowSpace low = low_space(stream);  // The caller may be unable to handle bad_alloc.
         const OnMemoryShortage throws(OnMemoryShortage::fail);
-        options_.on_low_space(low_space(stream));
+        options_.on_low_space(low);
     }
 
     bool owns(uint32_t stream, ServiceId service) const override {

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "base/memory_shortage.hpp"
 #include "base/program_signals.hpp"
 #include "wait/rounds.hpp"
 
@@ -91,6 +92,7 @@ OpenOptions with_reclaimer(OpenOptions options, const std::shared_ptr<SpaceRecla
                            Executor& executor) {
     options.on_low_space = [program = std::move(options.on_low_space), space,
                             &executor](const LowSpace& low) {
+        const OnMemoryShortage waits(OnMemoryShortage::wait);  // It runs within a step of a commit.
         if (space->mark_due(low)) executor.run_soon([space] { (void)space->run_if_due(); });
         if (program) program(low);
     };

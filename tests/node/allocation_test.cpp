@@ -71,5 +71,47 @@ TEST_P(NodeAllocation, TheLogHasExactlyTheAcknowledgedRecords) {
     EXPECT_GT(failing, 5U);
 }
 
+// Its record is appended by the commit itself.
+class Voter final : public Service {
+  public:
+    Voter() : Service("voter", ServiceClass::two_phase, Keeps::records) {}
+
+    void work(const Tid& tid) { std::ignore = must(enter(tid)); }
+
+  private:
+    std::optional<Vote> vote(const Question& question) override {
+        const std::array<Bytes, 1> records = {record_};
+        const size_t left = std::exchange(allocations_until_failure, 0);
+        must(question.attach(records));
+        allocations_until_failure = left;
+        return Vote::recoverable;
+    }
+    void end(const Tid&, Ending) override {}
+    Result<void> recover(Replay&) override { return {}; }
+
+    const std::vector<std::byte> record_ = std::vector<std::byte>(2000);
+};
+
+TEST_P(NodeAllocation, AReportOfLowSpaceDoesNotEndACommit) {
+    Voter voter;
+    NodeOptions options{.id = {1}, .services = {&voter}};
+    options.log.emulate = Emulate::cache_line;
+    options.log.low_space_segments = UINT32_MAX;
+    std::atomic<int> reports = 0;
+    options.log.on_low_space = [&](const LowSpace&) { ++reports; };
+    const auto node = must(Node::open(make_pool(2), options));
+    constexpr size_t kCommitsForASegment = 140;
+    for (size_t commits = 0; commits < 30 * kCommitsForASegment; ++commits) {
+        const size_t failing = 1 + commits / kCommitsForASegment;
+        Transaction transaction = node->begin();
+        voter.work(transaction.tid());
+        allocations_until_failure = failing;
+        const bool is_committed = transaction.commit().has_value();
+        allocations_until_failure = 0;
+        ASSERT_TRUE(is_committed) << "allocation " << failing;
+    }
+    EXPECT_TRUE(soon([&] { return reports > 0; }));
+}
+
 }  // namespace
 }  // namespace cinnabar::node_test
