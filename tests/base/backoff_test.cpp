@@ -1,3 +1,4 @@
+// How often Backoff tries, for different rates of failures.
 #include "base/backoff.hpp"
 
 #include <gtest/gtest.h>

@@ -432,9 +432,8 @@ typedef struct cnb_participant_options {
     // An alternative to `recover`, which must then be NULL. The checkpoint is not loaded: read it
     // with cnb_replay_next_checkpoint_piece. Since ABI version 4.
     int32_t (*recover_in_pieces)(void* context, cnb_replay* replay);
-    // Unless it is 0, `vote` may also be called when a handler returns, and again after each
-    // further call of the transaction. It tells those by cnb_question_is_early. Since ABI
-    // version 15.
+    // Since ABI version 15. Unless it is 0, `vote` may also be called when a handler returns, and
+    // again after each further call of the transaction. It tells those by cnb_question_is_early.
     uint64_t votes_early;
 } cnb_participant_options;
 

@@ -93,7 +93,8 @@ TEST_P(StoreModel, OneClientSeesWhatAMapWouldShow) {
             const ScanOptions options = random_options();
             ASSERT_EQ(rows_of(snapshot, keys, options), rows_of(then, keys, options));
         }
-        if (kept.size() > 3) kept.erase(std::next(kept.begin(), random_() % kept.size()));
+        if (kept.size() > 3)
+            kept.erase(std::next(kept.begin(), static_cast<long>(random_() % kept.size())));
     }
 }
 
@@ -140,6 +141,7 @@ TEST_P(StoreModel, ConcurrentClientsKeepAnInvariant) {
     };
     {
         std::vector<std::jthread> clients;
+        clients.reserve(4);
         for (int i = 0; i < 4; ++i) clients.emplace_back(client, random_());
     }
     const Rows last = present();

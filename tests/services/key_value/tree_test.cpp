@@ -53,7 +53,8 @@ TEST(Tree, AgreesWithAMapInEveryVersion) {
             expect_same(tree.root(), model, random, spread);
             kept.emplace_back(tree, model);
             while (!kept.empty() && random() % 2 == 0) {
-                const auto ending = std::next(kept.begin(), random() % kept.size());
+                const auto ending =
+                    std::next(kept.begin(), static_cast<long>(random() % kept.size()));
                 ASSERT_EQ(rows_of(ending->version.root), rows_of(ending->model));
                 expect_same(ending->version.root, ending->model, random, spread);
                 kept.erase(ending);
