@@ -9,7 +9,8 @@ void each_field(Event::Range& value, auto& each) {
 }
 void each_field(Event& value, auto& each) {
     each(value.kind, value.text, value.number, value.ranges, value.bytes, value.sector_bytes,
-         value.unadded_words, value.domain, value.build, value.thread, value.is_instruction);
+         value.unadded_words, value.domain, value.build, value.thread, value.is_instruction,
+         value.is_untraced);
 }
 
 std::string encoded(const Event& event) {

@@ -45,6 +45,7 @@ struct Event {
     uint32_t build = 0;                        // likewise, for replay tokens
     uint32_t thread = 0;
     bool is_instruction = false;  // of a store: a tracer of instructions has found it
+    bool is_untraced = false;     // of a store: a comparison at a later call has found it
 
     bool makes_durable() const {
         return kind == Kind::fence || kind == Kind::sync || (kind == Kind::flush && number == 1);

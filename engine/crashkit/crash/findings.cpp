@@ -17,7 +17,7 @@ namespace {
 
 bool have_one_cause(const Explanation& one, const Explanation& other) {
     const Violation &first = one.violation, &second = other.violation;
-    if (explain::is_same_cause(first, second)) return true;
+    if (explain::is_same_cause(one.cause(), other.cause())) return true;
     if (!first.replay.empty() && first.replay == second.replay) return true;
     return one.blamed_call && one.blamed_call == other.blamed_call &&
            is_same_failure({first.kind, first.what}, second);
@@ -40,6 +40,11 @@ Verdict ask_oracle(const Oracle& check, std::string_view digest, const History& 
 bool is_same_failure(const Verdict& verdict, const Violation& violation) {
     return verdict.kind == violation.kind &&
            explain::differ_in_data_alone(verdict.what, violation.what);
+}
+
+void Explanation::set_order(explain::Order order) {
+    violation.order = order.words.text;
+    finding.order = std::move(order);
 }
 
 void Explanation::count_image_at(uint64_t point) {

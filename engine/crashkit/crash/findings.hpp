@@ -11,6 +11,7 @@
 
 #include "cinnabar/crash.hpp"
 #include "crashkit/explain/finding.hpp"
+#include "crashkit/explain/violation.hpp"
 #include "crashkit/sim/trace.hpp"
 
 namespace cinnabar::crash {
@@ -41,6 +42,8 @@ struct Explanation {
     std::vector<uint32_t> lost_changes = {};  // All that the image lacks, in order.
     std::string replaced = {};                // It may help to replace this path by a rename.
 
+    explain::Cause cause() const { return {violation, finding.order}; }
+    void set_order(explain::Order order);
     void count_image_at(uint64_t point);
 };
 

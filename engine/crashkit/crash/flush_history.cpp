@@ -39,14 +39,14 @@ std::string FlushHistory::what_is_missing(const explain::Finding& finding,
                                           const sim::CrashMedium& medium,
                                           const explain::Names& name) const {
     const auto &lost = finding.lost_store, &survivor = finding.surviving_store;
-    if (!finding.fix || !lost || lost->where.starts_with("before ")) return "";
+    if (!finding.fix || !lost || lost->is_untraced) return "";
     const uint64_t deadline =
         survivor ? survivor->sequence : last_durable_after(lost->sequence, medium);
     if (deadline < lost->sequence) return "";
     const std::vector<sim::Unit>& units = medium.pending().at(lost->line).units;
     const auto unit = std::ranges::find(units, lost->sequence, &sim::Unit::sequence);
     if (unit != units.end() && unit->kind == sim::Unit::Kind::non_temporal)
-        return "a fence is missing after the " + lost->where;
+        return "a fence is missing after the " + lost->where.text;
     if (const auto flushes = by_line_.find(lost->line); flushes != by_line_.end())
         for (const Flush& flush : flushes->second) {
             if (flush.sequence <= lost->sequence || deadline < flush.sequence) continue;
@@ -55,7 +55,7 @@ std::string FlushHistory::what_is_missing(const explain::Finding& finding,
                 return "the acknowledgement comes before the " + name(flush.place);
             return "a fence is missing after the " + name(flush.place);
         }
-    return "a flush is missing after the " + lost->where;
+    return "a flush is missing after the " + lost->where.text;
 }
 
 }  // namespace cinnabar::crash

@@ -287,7 +287,7 @@ void MappedExecution::finish() {
             if (violation.order.empty())
                 return known.violation.kind == violation.kind &&
                        known.violation.recovery_crash_point == 0;
-            return explain::is_same_cause(violation, known.violation) &&
+            return explain::is_same_cause(one.cause(), known.cause()) &&
                    known.violation.crash_point <= violation.crash_point;
         };
         if (std::ranges::none_of(found, is_as_good)) merge(found, std::move(one));
@@ -297,15 +297,15 @@ void MappedExecution::finish() {
 bool MappedExecution::try_fix(Explanation& found) {
     if (!found.finding.fix || !model_ || error()) return false;
     explain::Fix fix = *found.finding.fix;
-    std::vector<Violation> known;
-    std::vector<Violation*> fixed;
+    std::vector<explain::Cause> known;
+    std::vector<Explanation*> fixed;
     for (Explanation& one : search_.found()) {
-        known.push_back(one.violation);
+        known.push_back(one.cause());
         const auto& other = one.finding.fix;
         if (one.violation.recovery_crash_point != 0 || !other || other->where != fix.where ||
             other->lines_after != fix.lines_after)
             continue;
-        fixed.push_back(&one.violation);
+        fixed.push_back(&one);
         fix.own_lines.insert(other->own_lines.begin(), other->own_lines.end());
     }
     Options options = options_of_rerun();
@@ -321,20 +321,20 @@ bool MappedExecution::try_fix(Explanation& found) {
              {}});
     if (const auto& failure = again.error()) {
         if (failure->message.empty()) judge_.fail(*failure);
-        for (Violation* violation : fixed)
-            violation->fix = "with " + text_of(fix, model_->domain()) + " " +
-                             (failure->message.empty() ? "the search was interrupted" : "") +
-                             failure->message;
+        for (Explanation* one : fixed)
+            one->violation.fix = "with " + text_of(fix, model_->domain()) + " " +
+                                 (failure->message.empty() ? "the search was interrupted" : "") +
+                                 failure->message;
         return true;
     }
     const Report report = again.report();
     explain::Tried tried{.left = {},
                          .is_shorter = report.operations < report_.operations,
                          .all_tried = !report.stopped && report.not_tried_log10 == 0};
-    for (const Explanation& one : again.search_.found()) tried.left.push_back(one.violation);
+    for (const Explanation& one : again.search_.found()) tried.left.push_back(one.cause());
     explain::compare(model_->trail(), again.model_->trail(), tried);
-    for (Violation* violation : fixed)
-        violation->fix = explain::outcome_of(fix, model_->domain(), *violation, tried, known);
+    for (Explanation* one : fixed)
+        one->violation.fix = explain::outcome_of(fix, model_->domain(), one->cause(), tried, known);
     return true;
 }
 
@@ -369,6 +369,7 @@ Result<Report> test_mapped(const MappedSubject& subject, const Options& options,
     execution.search().try_fixes();
     Report report = execution.report();
     for (const Explanation& found : execution.search().found()) {
+        if (subject.on_finding) subject.on_finding(found.finding);
         const size_t index = report.violations.size();
         const std::string& token = found.violation.replay;
         report.violations.push_back(

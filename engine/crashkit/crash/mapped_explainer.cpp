@@ -12,6 +12,9 @@ namespace cinnabar::crash {
 
 namespace {
 
+using explain::Deadline;
+using explain::Phrase;
+
 constexpr int kRecoveriesForAPage = 3;
 constexpr std::chrono::milliseconds kLongestRecovery = std::chrono::hours(24);
 constexpr size_t kLinesToBlameMax = 16;
@@ -67,9 +70,10 @@ Explanation MappedExplainer::reduce(const MappedPoint& point, const Verdict& ver
     const auto &lost = one.finding.lost_store, &survivor = one.finding.surviving_store;
     for (const auto& store : {lost, survivor})
         if (store && point.model.is_unadded(*store))
-            one.violation.order +=
-                "; offset " + std::to_string(store->offset) +
-                " was changed inside a libpmemobj transaction without being added to it";
+            one.set_order(
+                {one.finding.order.words + "; offset " + Phrase::data(store->offset) +
+                     " was changed inside a libpmemobj transaction without being added to it",
+                 one.finding.order.deadline});
     if (lost && survivor) survivors_.try_emplace(lost->sequence, *survivor);
     if (!lost && survivor) early_ = {*survivor, one.violation.what};
     one.violation.source = point.model.what_is_missing(one.finding);
@@ -107,6 +111,7 @@ explain::Failure MappedExplainer::failure_of(const MappedPoint& point, const Ver
             .page_time_max =
                 kRecoveriesForAPage * std::min(options_.recovery_time_max, kLongestRecovery),
             .name = [&point](Site place) { return point.model.text_of(place); },
+            .is_untraced = [&point](Site place) { return point.model.is_untraced(place); },
             .workload = point.model.shape(),
             .until = [&, this](const Store& lost) { return deadline_of(point, verdict, lost); },
             .why_none_helps = [&, this] { return why_none_helps(point, verdict); },
@@ -121,26 +126,29 @@ std::optional<MappedExplainer::Store> MappedExplainer::early_store(const std::st
 
 // What must follow a lost store, if no surviving store says it. A promise that is older than that
 // store may concern data which an early store has destroyed.
-std::string MappedExplainer::deadline_of(const MappedPoint& point, const Verdict& verdict,
-                                         const Store& lost) {
+Deadline MappedExplainer::deadline_of(const MappedPoint& point, const Verdict& verdict,
+                                      const Store& lost) {
     const auto early = early_store(verdict.what);
     const auto promise = broken_promise(point, verdict.kind);
     if (promise && !(early && point.model.was_promised_before(promise->number, lost)))
-        return promise->text;
+        return promise->deadline;
     // It survived without the lost one at an earlier crash point, and has become durable since.
     if (const auto durable = survivors_.find(lost.sequence); durable != survivors_.end())
-        return text_of(durable->second);
-    if (early && early->where != lost.where) return text_of(*early) + ", which is called first";
-    return subject_.show_output ? "what was durable or printed by then"
-                                : "what was durable or acknowledged by then";
+        return {Deadline::Kind::store, phrase_of(durable->second)};
+    if (early && early->where.text != lost.where.text)
+        return {Deadline::Kind::store, phrase_of(*early) + ", which is called first"};
+    return {Deadline::Kind::unknown, subject_.show_output
+                                         ? "what was durable or printed by then"
+                                         : "what was durable or acknowledged by then"};
 }
 
-std::string MappedExplainer::why_none_helps(const MappedPoint& point, const Verdict& verdict) {
+Phrase MappedExplainer::why_none_helps(const MappedPoint& point, const Verdict& verdict) {
     if (const auto early = early_store(verdict.what))
-        return text_of(*early) + " is durable by then, which is too early";
+        return phrase_of(*early) + " is durable by then, which is too early";
     const auto promise = broken_promise(point, verdict.kind);
     if (!promise) return "the durable state already fails, whichever pending stores survive";
-    return promise->text + ", but every image fails: is the acknowledged data stored by then?";
+    return promise->deadline.words +
+           ", but every image fails: is the acknowledged data stored by then?";
 }
 
 // The promise without which, and without all later ones, the image is correct in which nothing
@@ -164,7 +172,7 @@ std::optional<MappedExplainer::Promise> MappedExplainer::early_acknowledgement()
                 operation.acknowledged && number < last)
                 without.acknowledge(number);
         if (ask_oracle(subject_.check, judgement.digest, without).what.empty())
-            return Promise{last, "operation " + std::to_string(last) + " is acknowledged"};
+            return Promise{last, Deadline::of_operation(std::to_string(last))};
     }
     return std::nullopt;
 }
@@ -177,7 +185,7 @@ std::optional<MappedExplainer::Promise> MappedExplainer::early_line(uint64_t pri
         const std::string_view line = output.substr(begin, output.find('\n', begin) - begin);
         judge_.move_to(begin);
         if (judge_.judge(false).what.empty())
-            found = {output.size(), "'" + printable(line) + "' is printed, and so acknowledged"};
+            found = {output.size(), Deadline::of_output(printable(line))};
         output = output.substr(0, begin);
     }
     judge_.move_to(printed);

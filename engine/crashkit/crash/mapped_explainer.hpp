@@ -35,15 +35,16 @@ class MappedExplainer {
     using Store = explain::Finding::Store;
     struct Promise {
         uint64_t number = 0;  // as for MappedModel::was_promised_before
-        std::string text;
+        explain::Deadline deadline;
     };
 
     Explanation reduce(const MappedPoint& point, const Verdict& verdict, Violation violation,
                        bool keeps_words);
     explain::Failure failure_of(const MappedPoint& point, const Verdict& verdict, bool keeps_words);
     std::optional<Store> early_store(const std::string& what) const;
-    std::string deadline_of(const MappedPoint& point, const Verdict& verdict, const Store& lost);
-    std::string why_none_helps(const MappedPoint& point, const Verdict& verdict);
+    explain::Deadline deadline_of(const MappedPoint& point, const Verdict& verdict,
+                                  const Store& lost);
+    explain::Phrase why_none_helps(const MappedPoint& point, const Verdict& verdict);
     std::optional<Promise> broken_promise(const MappedPoint& point, ViolationKind kind);
     std::optional<Promise> early_acknowledgement();
     std::optional<Promise> early_line(uint64_t printed);

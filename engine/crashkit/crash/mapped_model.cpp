@@ -64,6 +64,7 @@ void MappedModel::apply(const Event& event) {
     medium_.act_as(event.thread);
     has_instructions_ = has_instructions_ || event.is_instruction;
     const Site place = place_of(event.text);
+    if (event.is_untraced) untraced_places_.insert(place);
     if (event.kind == Event::Kind::store) apply_store(event, place);
     // Plain stores are seen at the next call, so they may precede the output that came with them.
     if (printed_ > 0) promised_at_.try_emplace(printed_, medium_.next_sequence());

@@ -53,6 +53,7 @@ class MappedModel {
     uint32_t build() const { return build_; }
     Domain domain() const { return medium_.domain(); }
     const std::string& text_of(Site place) const { return places_[static_cast<size_t>(place)]; }
+    bool is_untraced(Site place) const { return untraced_places_.contains(place); }
     std::shared_ptr<const sim::Trace> trace() const { return trace_; }
     bool is_unadded(const explain::Finding::Store& store) const;
     // As FlushHistory says, for a program whose instructions were traced.
@@ -93,6 +94,7 @@ class MappedModel {
     sim::CrashMedium medium_;
     std::vector<std::string> places_{""};
     std::map<std::string, Site> numbers_of_places_;
+    std::set<Site> untraced_places_;
     uint64_t sector_bytes_ = 0;
     sim::SectorView sectors_;
     std::vector<uint64_t> write_starts_;  // the first sequence number of each store event

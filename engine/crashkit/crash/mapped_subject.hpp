@@ -37,6 +37,8 @@ struct MappedSubject {
     std::function<void(const char* stage, const Search& search)> on_progress = {};
     // How a page shows the replay token of the violation with this index.
     std::function<std::string(const std::string& token, size_t index)> replay_text = {};
+    // It gets that of each violation in the report.
+    std::function<void(const explain::Finding& finding)> on_finding = {};
 };
 
 // Searches, tries fixes, and writes the files of the violations. Errors: those of `play`, and io if

@@ -57,7 +57,7 @@ bool Recorder::notice(const std::string& place) {
     if (before_notice_) before_notice_();
     if (knows_all_stores_) return true;
     if (std::vector<Range> changes = all_changes(memory_); !changes.empty())
-        store(std::move(changes), Kind::bag, "before " + place);
+        emit(take_untraced(std::move(changes), Kind::bag, place, memory_));
     return true;
 }
 
@@ -66,7 +66,7 @@ bool Recorder::compare_with(std::span<const std::byte> image, const std::string&
     std::vector<Range> changes = is_seeing() ? all_changes(image) : std::vector<Range>();
     knows_all_stores_ = knew_all;
     if (changes.empty()) return false;
-    Event event = take_store(std::move(changes), kind, "before " + place, image, 0);
+    Event event = take_untraced(std::move(changes), kind, place, image);
     event.is_instruction = true;
     emit(std::move(event));
     return true;
@@ -155,6 +155,13 @@ Event Recorder::take_store(std::vector<Range> words, Kind kind, const std::strin
             .ranges = std::move(words),
             .bytes = std::move(bytes),
             .unadded_words = transactions_.take_unadded()};
+}
+
+Event Recorder::take_untraced(std::vector<Range> words, Kind kind, const std::string& next_call,
+                              std::span<const std::byte> image) {
+    Event event = take_store(std::move(words), kind, "before " + next_call, image, 0);
+    event.is_untraced = true;
+    return event;
 }
 
 void Recorder::flush(uint64_t offset, size_t length, const std::string& place) {

@@ -114,6 +114,8 @@ class Recorder {
     // The bytes come from `source`, which begins at the offset `base`.
     Event take_store(std::vector<Range> words, Kind kind, const std::string& place,
                      std::span<const std::byte> source, uint64_t base);
+    Event take_untraced(std::vector<Range> words, Kind kind, const std::string& next_call,
+                        std::span<const std::byte> image);
     void emit(Event event);
 
     const Sink sink_;

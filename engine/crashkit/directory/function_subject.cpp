@@ -99,11 +99,11 @@ class FunctionSubject final : public directory::Subject {
     directory::OutputLine meaning_of(std::string_view line) const override {
         using Kind = sim::Trace::Kind;
         if (line.empty()) return {};
-        const std::string operation =
-            "operation " + std::string(line.substr(1, line.find(' ') - 1));
-        if (line[0] == kBegun) return {Kind::begin, "begin of " + operation, ""};
+        const std::string number(line.substr(1, line.find(' ') - 1));
+        if (line[0] == kBegun) return {Kind::begin, "begin of operation " + number};
         if (line[0] != kAcknowledged) return {};
-        return {Kind::acknowledge, "acknowledged " + operation, operation + " is acknowledged"};
+        return {Kind::acknowledge, "acknowledged operation " + number,
+                explain::Deadline::of_operation(number)};
     }
 
     void complete(std::string_view printed, Report& report) const override {

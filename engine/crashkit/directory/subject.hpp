@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstddef>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -16,7 +17,7 @@ namespace cinnabar::crash::directory {
 struct OutputLine {
     sim::Trace::Kind kind = sim::Trace::Kind::print;  // or begin, or acknowledge
     std::string label;
-    std::string promise;  // "operation 3 is acknowledged"; empty if it promises nothing
+    std::optional<explain::Deadline> promise = {};
 };
 
 class Subject {

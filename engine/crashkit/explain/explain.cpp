@@ -18,42 +18,40 @@ tl::unexpected<Error> invalid(const std::string& sentence) {
 // One call stored both: no order of calls helps. What was only noticed before a call is one for
 // each line.
 bool is_one_call(const Finding::Store& lost, const Finding::Store& survived) {
-    if (lost.where != survived.where) return false;
-    return lost.where.starts_with("before ") ? lost.line == survived.line
-                                             : lost.call == survived.call;
+    if (lost.where.text != survived.where.text) return false;
+    return lost.is_untraced ? lost.line == survived.line : lost.call == survived.call;
 }
 
 // Noticed before one call, each in a line of its own: an order of lines.
-std::string order_of_lines(const Finding::Store& lost, const Finding::Store& survived) {
-    return "of the stores " + lost.where + ", offset " + std::to_string(lost.offset) +
-           " must be durable before offset " + std::to_string(survived.offset);
+Order order_of_lines(const Finding::Store& lost, const Finding::Store& survived) {
+    return Order::before("of the stores " + lost.where + ", offset " + Phrase::data(lost.offset),
+                         {Deadline::Kind::store, "offset " + Phrase::data(survived.offset)});
 }
 
 // Says the order, and in `finding` what may bring it about.
-std::string order_of(const Failure& failure, Finding& finding) {
+Order order_of(const Failure& failure, Finding& finding) {
     const auto& lost = finding.lost_store;
     const auto& survived = finding.surviving_store;
     if (!lost && !survived)
-        return "no ordering helps: " +
-               (failure.why_none_helps
-                    ? failure.why_none_helps()
-                    : "the durable state already fails, whichever pending stores survive");
-    if (!lost) return text_of(*survived) + " comes too early: no earlier store is lost";
+        return {"no ordering helps: " +
+                (failure.why_none_helps
+                     ? failure.why_none_helps()
+                     : "the durable state already fails, whichever pending stores survive")};
+    if (!lost) return {phrase_of(*survived) + " comes too early: no earlier store is lost"};
     if (survived && is_one_call(*lost, *survived))
-        return text_of(*lost) + " is torn: only part of it survives" +
-               (lost->where.starts_with("before ") ? " (the order of these stores is not traced)"
-                                                   : "");
-    finding.fix = Fix{lost->where};
-    if (survived && survived->where == lost->where && lost->where.starts_with("before ")) {
+        return {phrase_of(*lost) + " is torn: only part of it survives" +
+                (lost->is_untraced ? " (the order of these stores is not traced)" : "")};
+    finding.fix = Fix{lost->where.text, lost->is_untraced};
+    if (survived && survived->where.text == lost->where.text && lost->is_untraced) {
         for (const auto& [line, value] : finding.survived) finding.fix->lines_after.insert(line);
         return order_of_lines(*lost, *survived);
     }
-    const std::string before = text_of(*lost) + " must be durable before ";
-    if (!survived) return before + failure.until(*lost);
-    // When a store was made that was only noticed later nobody knows.
-    const bool known = !lost->where.starts_with("before ");
-    return before + text_of(*survived) +
-           (known && survived->sequence < lost->sequence ? ", which is called first" : "");
+    if (!survived) return Order::before(phrase_of(*lost), failure.until(*lost));
+    // The time of an untraced store is unknown.
+    const bool is_first = !lost->is_untraced && survived->sequence < lost->sequence;
+    return Order::before(phrase_of(*lost),
+                         {Deadline::Kind::store,
+                          phrase_of(*survived) + (is_first ? ", which is called first" : "")});
 }
 
 // The image in which only the other parts of the first lost call survive.
@@ -111,6 +109,7 @@ void call_not_deterministic(crash::Violation& violation, Finding& finding) {
     violation.what = "first '" + violation.what + "', but the same image did not fail again";
     violation.survived = violation.order = "";
     finding.lost_store = finding.surviving_store = std::nullopt;
+    finding.order = {};
     finding.fix = std::nullopt;
 }
 
@@ -123,10 +122,12 @@ Finding explain(const Failure& failure, crash::Violation& violation) {
     const Blame survived = failure.blame(Fate::survived, finding.survived);
     violation.lost = lost.text;
     violation.survived = survived.text;
+    finding.loses_untraced_store = lost.has_untraced_store;
     if (failure.tries_max > 0) {
         finding.lost_store = lost.store;
         finding.surviving_store = survived.store;
-        violation.order = order_of(failure, finding);
+        finding.order = order_of(failure, finding);
+        violation.order = finding.order.words.text;
     }
     Replay replay;
     replay.all_survives = finding.lost.size() <= finding.survived.size();
@@ -214,10 +215,8 @@ void compare(const Trail& first, const Trail& again, Tried& tried) {
 namespace {
 
 // A store that is seen at the next call, behind what was printed, is forced too late there.
-std::string behind_the_line(const crash::Violation& violation) {
-    const size_t end = violation.order.find(" is printed, and so acknowledged");
-    const size_t begin = violation.order.find(" must be durable before ");
-    if (begin > end || end == violation.order.npos) return "";
+std::string behind_the_line(const Order& order) {
+    if (order.deadline != Deadline::Kind::output) return "";
     return ", because that comes after the output: make the data durable before printing";
 }
 
@@ -233,20 +232,21 @@ std::string text_of_success(bool all_tried, const std::string& other) {
     return all_tried ? " no violation is found" : " no violation is found among the images tried";
 }
 
-std::string outcome_of(const Fix& fix, Domain domain, const crash::Violation& violation,
-                       const Tried& tried, std::span<const crash::Violation> known) {
+std::string outcome_of(const Fix& fix, Domain domain, const Cause& cause, const Tried& tried,
+                       std::span<const Cause> known) {
     std::string with = "with " + text_of(fix, domain);
-    const std::vector<crash::Violation>& left = tried.left;
-    const auto is_same = [&](const crash::Violation& one) { return is_same_cause(one, violation); };
+    const crash::Violation& violation = cause.violation;
+    const std::vector<Cause>& left = tried.left;
+    const auto is_same = [&](const Cause& one) { return is_same_cause(one, cause); };
     if (const auto same = std::ranges::find_if(left, is_same); same != left.end())
-        return with + " the violation remains" + behind_the_line(violation) +
-               (same->order == violation.order ? "" : ": " + same->order);
+        return with + " the violation remains" + behind_the_line(cause.order) +
+               (same->violation.order == violation.order ? "" : ": " + same->violation.order);
     if (tried.is_shorter || tried.same_lines < violation.crash_point)
         return with + " the workload took a different path when it was run again";
     const bool same_values = tried.same_values >= violation.crash_point;
     with += same_values ? "" : ", and different values stored this time,";
     if (left.empty()) return with + text_of_success(tried.all_tried, "");
-    const auto is_new = [&](const crash::Violation& one) {
+    const auto is_new = [&](const Cause& one) {
         return std::ranges::none_of(known,
                                     [&](const auto& other) { return is_same_cause(one, other); });
     };
@@ -254,8 +254,8 @@ std::string outcome_of(const Fix& fix, Domain domain, const crash::Violation& vi
     if (other == left.end())
         return with + text_of_absence(tried.all_tried) +
                ", and the remaining ones also occur without the fix";
-    return with +
-           text_of_success(tried.all_tried, other->order.empty() ? other->what : other->order);
+    const crash::Violation& found = other->violation;
+    return with + text_of_success(tried.all_tried, found.order.empty() ? found.what : found.order);
 }
 
 Result<Replay> read_replay(std::string_view line) {

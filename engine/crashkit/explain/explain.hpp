@@ -14,6 +14,7 @@
 #include "cinnabar/result.hpp"
 #include "crashkit/explain/finding.hpp"
 #include "crashkit/explain/replay.hpp"
+#include "crashkit/explain/violation.hpp"
 #include "crashkit/sim/image.hpp"
 #include "crashkit/sim/trace.hpp"
 
@@ -32,17 +33,18 @@ struct Failure {
     uint64_t tries_max = 0;  // in each direction; 0: it is taken as it was found
     std::chrono::milliseconds page_time_max{0};  // for all that keep_for_page asks
     Names name;
+    IsUntraced is_untraced = [](Site) { return false; };
     uint32_t workload = 0;
     // What must not come before a store that is lost, where no store that survives says it.
-    std::function<std::string(const Finding::Store& lost)> until;
+    std::function<Deadline(const Finding::Store& lost)> until;
     // Of an image that fails whatever survives and whatever is lost. May be left out.
-    std::function<std::string()> why_none_helps = {};
+    std::function<Phrase()> why_none_helps = {};
     // Set by a directory test, instead of `name`.
     Describe describe = {};
     uint32_t build = build_of_program();  // of the program that has stored
 
     Blame blame(Fate fate, const Lines& lines) const {
-        return explain::blame(fate, lines, pending, name, describe);
+        return explain::blame(fate, lines, pending, name, is_untraced, describe);
     }
 };
 
@@ -66,7 +68,7 @@ struct Trail {
 
 // What a run with a fix found, and how much that says of what it did not find.
 struct Tried {
-    std::vector<crash::Violation> left;
+    std::vector<Cause> left;
     uint64_t same_lines = 0;   // up to so many crash points it stored by the same calls to the same
     uint64_t same_values = 0;  // lines, and the same values
     bool is_shorter = false;   // it began fewer operations than the run before, or printed less
@@ -81,8 +83,8 @@ void compare(const Trail& first, const Trail& again, Tried& tried);
 std::string text_of_success(bool all_tried, const std::string& other);
 
 // What became of the violation where the fix was tried; `known` are those that were found without.
-std::string outcome_of(const Fix& fix, Domain domain, const crash::Violation& violation,
-                       const Tried& tried, std::span<const crash::Violation> known = {});
+std::string outcome_of(const Fix& fix, Domain domain, const Cause& cause, const Tried& tried,
+                       std::span<const Cause> known = {});
 
 // A replay line of whatever program. Errors: invalid_argument (it is none).
 Result<Replay> read_replay(std::string_view line);

@@ -90,7 +90,7 @@ std::string text_of_calls(const std::vector<Blamed>& all, const Describe& descri
         if (++count > kLinesInText)
             return text + "; and " + std::to_string(calls.size() - kLinesInText) + " more calls";
         const Description first = describe(*parts[0].unit, parts[0].offset % sim::kLineBytes / 8);
-        text += (text.empty() ? "" : "; ") + first.call + (first.part.empty() ? "" : ", ") +
+        text += (text.empty() ? "" : "; ") + first.call.text + (first.part.empty() ? "" : ", ") +
                 first.part + (parts.size() > 1 ? " and more" : "");
     }
     return text;
@@ -111,7 +111,7 @@ std::string text_of_lines(const std::vector<Blamed>& all, const Names& name) {
 }  // namespace
 
 Blame blame(Fate fate, const Lines& lines, const sim::PendingLines& pending, const Names& name,
-            const Describe& describe) {
+            const IsUntraced& is_untraced, const Describe& describe) {
     const auto find = fate == Fate::lost ? lost_of : survived_of;
     std::vector<Blamed> all;
     for (const auto& [line, value] : lines)
@@ -121,16 +121,18 @@ Blame blame(Fate fate, const Lines& lines, const sim::PendingLines& pending, con
     const auto sequence = [](const Blamed& one) { return one.unit->sequence; };
     const auto [unit, offset] = fate == Fate::lost ? std::ranges::min(all, {}, sequence)
                                                    : std::ranges::max(all, {}, sequence);
-    const std::string where = describe ? describe(*unit, 0).call : name(unit->site);
-    return {Finding::Store{offset / sim::kLineBytes, offset, unit->sequence, unit->call, where,
-                           !describe},
-            describe ? text_of_calls(all, describe) : text_of_lines(all, name)};
+    const Phrase where = describe ? describe(*unit, 0).call : name(unit->site);
+    return {
+        Finding::Store{offset / sim::kLineBytes, offset, unit->sequence, unit->call, where,
+                       !describe, is_untraced(unit->site)},
+        describe ? text_of_calls(all, describe) : text_of_lines(all, name),
+        std::ranges::any_of(all, [&](const Blamed& one) { return is_untraced(one.unit->site); })};
 }
 
-std::string text_of(const Finding::Store& store) {
+Phrase phrase_of(const Finding::Store& store) {
     if (!store.has_offset) return store.where;
-    return (store.where.starts_with("before ") ? "the data stored " : "") + store.where +
-           " (offset " + std::to_string(store.offset) + ")";
+    return (store.is_untraced ? "the data stored " : "") + store.where + " (offset " +
+           Phrase::data(store.offset) + ")";
 }
 
 std::string text_of(const Fix& fix, Domain domain) {
@@ -138,7 +140,7 @@ std::string text_of(const Fix& fix, Domain domain) {
                                : domain == Domain::byte ? "a fence"
                                                         : "a flush and a fence";
     if (!fix.lines_after.empty()) return forced + " between the two";
-    return forced + (fix.where.starts_with("before ") ? " " : " after ") + fix.where;
+    return forced + (fix.is_untraced ? " " : " after ") + fix.where;
 }
 
 }  // namespace cinnabar::explain

@@ -10,17 +10,21 @@
 #include <string>
 
 #include "cinnabar/types.hpp"
+#include "crashkit/explain/order.hpp"
 #include "crashkit/explain/replay.hpp"
 
 namespace cinnabar::explain {
 
 // What the call is called that stored from there.
 using Names = std::function<std::string(Site)>;
+// Whether the stores of that site were found by comparing memory at a later call. Their order is
+// then unknown.
+using IsUntraced = std::function<bool(Site)>;
 
 // A directory test has no memory offsets: each word of a line selects a version of a sector, a
 // size or a name. It describes its stores itself, and a report then has no offsets.
 struct Description {
-    std::string call;  // "write to 'db' (call 12)"
+    Phrase call;       // "write to 'db' (call 12)"
     std::string part;  // "the sector at 4096", or nothing
 };
 using Describe = std::function<Description(const sim::Unit& unit, size_t word)>;
@@ -30,6 +34,7 @@ using Describe = std::function<Description(const sim::Unit& unit, size_t word)>;
 // can be tried, those are tried first that the violation's own lines make, the fewest.
 struct Fix {
     std::string where;
+    bool is_untraced = false;
     std::set<uint64_t> lines_after = {};
     std::set<uint64_t> own_lines = {};
 };
@@ -51,15 +56,18 @@ struct Finding {
         uint64_t offset = 0;    // of its first byte that is lost, or that survives
         uint64_t sequence = 0;  // in program order
         uint64_t call = 0;
-        std::string where;
+        Phrase where;
         bool has_offset = true;
+        bool is_untraced = false;
     };
 
     Lines lost;      // these are enough to fail, where all else that is pending survives
     Lines survived;  // and these where nothing else does
     std::optional<Store> lost_store;
     std::optional<Store> surviving_store;
+    Order order;
     std::optional<Fix> fix;
+    bool loses_untraced_store = false;
 
     // For the page: what the crash found pending, of some lines, and what it left there.
     size_t events = 0;  // of the trace
@@ -82,15 +90,16 @@ struct Blame {
     // "offset 72, store at list.cpp:41; offset 128, ...": a call for each line, and the first of
     // its bytes that is lost, or that survives.
     std::string text;
+    bool has_untraced_store = false;
 };
 
 enum class Fate : uint8_t { lost, survived };
 
 Blame blame(Fate fate, const Lines& lines, const sim::PendingLines& pending, const Names& name,
-            const Describe& describe);
+            const IsUntraced& is_untraced, const Describe& describe);
 
 // "store at list.cpp:41 (offset 64)"
-std::string text_of(const Finding::Store& store);
+Phrase phrase_of(const Finding::Store& store);
 // "a flush and a fence behind store at list.cpp:41"
 std::string text_of(const Fix& fix, Domain domain);
 

@@ -30,38 +30,11 @@ namespace cinnabar::explain {
 
 namespace {
 
-// An order without the words of the line that is printed too early.
-std::string without_line(std::string order) {
-    const size_t end = order.find("' is printed, and so acknowledged");
-    for (const std::string before : {" must be durable before '", "no ordering helps: '"})
-        if (const size_t at = order.find(before); at < end && end != order.npos)
-            return order.erase(at + before.size(), end - at - before.size());
-    return order;
-}
-
 // Without words that hold a digit: numbers, and what is written in hex.
 std::string without_data(const std::string& text) {
     return crash::replace_words(text, [](const std::string& word) {
         return word.find_first_of("0123456789") == word.npos ? word : "";
     });
-}
-
-// Without the numbers behind one of these words.
-std::string without_numbers(const std::string& text, const std::vector<std::string>& words) {
-    std::string out;
-    for (const char letter : text) {
-        const bool is_digit = letter >= '0' && letter <= '9';
-        const auto ends = [&](const std::string& word) { return out.ends_with(word); };
-        if (!is_digit || std::ranges::none_of(words, ends)) out += letter;
-    }
-    return out;
-}
-
-// Others fit any failure of their call: the words must say what failed.
-bool names_two_calls(const std::string& order) {
-    const std::string before = " must be durable before ";
-    const size_t at = order.find(before);
-    return at != order.npos && order.find("what was durable or", at) == order.npos;
 }
 
 // The lines by which a user accepts a violation, or looks at its image.
@@ -116,19 +89,19 @@ bool is_reducible(crash::ViolationKind kind) {
     return kind != ViolationKind::hung && kind != ViolationKind::not_deterministic;
 }
 
-bool is_same_cause(const crash::Violation& one, const crash::Violation& other) {
+bool is_same_cause(const Cause& one, const Cause& other) {
+    const crash::Violation &first = one.violation, &second = other.violation;
     const auto is_inside = [](const crash::Violation& violation) {
         return violation.recovery_crash_point != 0;
     };
-    if (one.kind != other.kind || is_inside(one) != is_inside(other)) return false;
-    if (one.crash_point == 0 || other.crash_point == 0) return false;  // no image is to blame
-    if (one.order == other.order && names_two_calls(one.order)) return true;
-    // Other numbers in an order are parts of the calls' names.
-    const auto calls = [](const crash::Violation& violation) {
-        return without_numbers(without_line(violation.order),
-                               {" offset ", "(offset ", " operation ", "(call "});
-    };
-    return calls(one) == calls(other) && differ_in_data_alone(one.what, other.what);
+    if (first.kind != second.kind || is_inside(first) != is_inside(second)) return false;
+    if (first.crash_point == 0 || second.crash_point == 0) return false;  // no image is to blame
+    // Any other order fits every failure of its call, so the words must say what has failed.
+    if (one.order.words.text == other.order.words.text &&
+        one.order.deadline != Deadline::Kind::unknown)
+        return true;
+    return one.order.words.pattern == other.order.words.pattern &&
+           differ_in_data_alone(first.what, second.what);
 }
 
 std::string count_text(uint64_t n, const char* what) {

@@ -5,6 +5,7 @@
 
 #include "base/json.hpp"
 #include "cinnabar/crash.hpp"
+#include "crashkit/explain/order.hpp"
 
 namespace cinnabar::explain {
 
@@ -33,10 +34,16 @@ std::string or_nothing(const std::string& lines);
 // Whether its image is made smaller. Of others `lost` is all that the image misses.
 bool is_reducible(crash::ViolationKind kind);
 
+// It refers to a violation, and to the order that its text was made from.
+struct Cause {
+    const crash::Violation& violation;
+    const Order& order;
+};
+
 // Whether they are one cause, seen twice: of the same kind, by the same two calls, and where those
 // stored elsewhere, or where no calls are known, in words that differ in data alone; never where no
 // image is to blame.
-bool is_same_cause(const crash::Violation& one, const crash::Violation& other);
+bool is_same_cause(const Cause& one, const Cause& other);
 
 JsonObject json_of(const crash::Violation& violation);
 

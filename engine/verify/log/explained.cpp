@@ -105,9 +105,11 @@ class Explainer {
             .page_time_max = std::chrono::seconds(kSecondsForAPage),
             .name = name_in_words,
             .workload = number_of(run_),
-            .until = [&](const explain::Finding::Store& lost) -> std::string {
-                if (medium.is_sealed(lost.line)) return "the record there is acknowledged";
-                return "what was durable or acknowledged by then";
+            .until = [&](const explain::Finding::Store& lost) -> explain::Deadline {
+                if (medium.is_sealed(lost.line))
+                    return {explain::Deadline::Kind::acknowledgement,
+                            "the record there is acknowledged"};
+                return {.words = "what was durable or acknowledged by then"};
             }};
         finding = explain::explain(failure, violation);
         if (!run_.traced) return;
@@ -137,22 +139,23 @@ void try_fix(const ScenarioRun& run, Explainer& one, const std::function<void()>
     ScenarioRun again = run;
     again.fenced = site;
     again.traced = false;
-    const auto say = [&](const std::vector<Violation>& left) {
+    const auto say = [&](const std::vector<explain::Cause>& left) {
         // The same scenario, which ends at the first image that fails.
         const explain::Tried tried{
             .left = left,
             .same_lines = UINT64_MAX,
             .same_values = UINT64_MAX,
             .all_tried = run.levels.images_max == sim::ExploreOptions().images_max};
-        one.violation.fix = outcome_of(*one.finding.fix, run.broken.domain, one.violation, tried);
+        one.violation.fix = outcome_of(*one.finding.fix, run.broken.domain,
+                                       {one.violation, one.finding.order}, tried);
         tell();
     };
     const Outcome outcome = run_forked({}, [&](Outcome& its_own) { run_broken(again, its_own); });
     if (outcome.wrong[0] == 0) return say({});
     Explainer other(again, outcome);
-    say({other.violation});
+    say({{other.violation, other.finding.order}});
     other.explain("");
-    say({other.violation});
+    say({{other.violation, other.finding.order}});
 }
 
 // What is known by now.

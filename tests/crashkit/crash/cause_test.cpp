@@ -236,72 +236,70 @@ TEST(Cause, ThatIsMendedIsNotBlamedForWhatIsPromisedLater) {
               "acknowledged");
 }
 
-crash::Violation violation(const std::string& what, const std::string& order) {
-    crash::Violation one;
-    one.what = what;
-    one.order = order;
-    one.crash_point = 1;
-    return one;
+using cinnabar::explain::Deadline;
+using cinnabar::explain::Order;
+using cinnabar::explain::Phrase;
+
+struct Found {
+    std::string what;
+    Order order;
+    crash::ViolationKind kind = crash::ViolationKind::wrong;
+    uint64_t crash_point = 1;
+};
+
+bool are_same(const Found& one, const Found& other) {
+    const auto violation = [](const Found& found) {
+        crash::Violation made;
+        made.kind = found.kind;
+        made.what = found.what;
+        made.crash_point = found.crash_point;
+        return made;
+    };
+    return cinnabar::explain::is_same_cause({violation(one), one.order},
+                                            {violation(other), other.order});
+}
+
+Order order_of(uint64_t offset, const Deadline& deadline = Deadline::of_operation("1"),
+               const char* store = "store at list.cpp:41") {
+    return Order::before(Phrase(store) + " (offset " + Phrase::data(offset) + ")", deadline);
 }
 
 TEST(Cause, IsToldByTheCallsAndTheWords) {
-    const std::string order =
-        "store at list.cpp:41 (offset 64) must be durable before operation 1 is acknowledged";
-    const auto is_same = [&](const std::string& what, const std::string& other) {
-        return cinnabar::explain::is_same_cause(violation("note 1 is gone", order),
-                                                violation(what, other));
-    };
-    const auto with = [&](const std::string& from, const std::string& to) {
-        std::string other = order;
-        return other.replace(other.find(from), from.size(), to);
-    };
-    EXPECT_TRUE(is_same("note 1 is gone", order));
-    EXPECT_TRUE(is_same("note 12 is gone", with("offset 64", "offset 128")));
-    EXPECT_TRUE(is_same("note a3f0 is gone", with("offset 64", "offset 128")));
-    EXPECT_FALSE(is_same("note is gone1", with("offset 64", "offset 128")));
-    EXPECT_TRUE(is_same("note 2 is gone", with("operation 1", "operation 12")));
-    EXPECT_TRUE(is_same("other words", order));  // of the very same stores
-    const auto printed = [](const std::string& line) {
-        return violation("note is gone",
-                         "x must be durable before '" + line + "' is printed, and so acknowledged");
-    };
-    EXPECT_TRUE(cinnabar::explain::is_same_cause(printed("note 1"), printed("that's note two")));
-    EXPECT_FALSE(is_same("other words", with("offset 64", "offset 128")));
-    EXPECT_FALSE(is_same("note 2 is gone", with("list.cpp:41", "list.cpp:42")));
-    EXPECT_FALSE(
-        is_same("note 2 is gone", with("operation 1 is acknowledged", "store at a.cpp:1")));
-    crash::Violation crashed = violation("note 1 is gone", order);
-    crashed.kind = crash::ViolationKind::crashed;
-    EXPECT_FALSE(cinnabar::explain::is_same_cause(crashed, violation("note 1 is gone", order)));
+    const Order order = order_of(64), other_offset = order_of(128);
+    const Found gone{"note 1 is gone", order};
+    EXPECT_TRUE(are_same(gone, gone));
+    EXPECT_TRUE(are_same(gone, {"note 12 is gone", other_offset}));
+    EXPECT_TRUE(are_same(gone, {"note a3f0 is gone", other_offset}));
+    EXPECT_FALSE(are_same(gone, {"note is gone1", other_offset}));
+    EXPECT_TRUE(are_same(gone, {"note 2 is gone", order_of(64, Deadline::of_operation("12"))}));
+    EXPECT_TRUE(are_same(gone, {"other words", order}));  // of the very same stores
+    EXPECT_TRUE(are_same({"note is gone", order_of(0, Deadline::of_output("note 1"))},
+                         {"note is gone", order_of(0, Deadline::of_output("that's note two"))}));
+    EXPECT_FALSE(are_same(gone, {"other words", other_offset}));
+    EXPECT_FALSE(are_same(gone, {"note 2 is gone", order_of(64, Deadline::of_operation("1"),
+                                                            "store at list.cpp:42")}));
+    EXPECT_FALSE(are_same(
+        gone, {"note 2 is gone", order_of(64, {Deadline::Kind::store, "store at a.cpp:1"})}));
+    EXPECT_FALSE(are_same(gone, {gone.what, order, crash::ViolationKind::crashed}));
     // An order without two calls says nothing of what failed.
-    for (const std::string vague :
-         {"store at a.cpp:1 (offset 0) comes too early: it survives, and nothing else does",
-          "store at a.cpp:1 must be durable before what was durable or acknowledged by then"}) {
-        const auto are_same = [&](const std::string& what) {
-            return cinnabar::explain::is_same_cause(violation("note 1 is gone", vague),
-                                                    violation(what, vague));
-        };
-        EXPECT_TRUE(are_same("note 2 is gone"));
-        EXPECT_FALSE(are_same("other words"));
+    for (const Order& vague : {Order{"store at a.cpp:1 comes too early"},
+                               order_of(0, {.words = "what was durable by then"})}) {
+        EXPECT_TRUE(are_same({gone.what, vague}, {"note 2 is gone", vague}));
+        EXPECT_FALSE(are_same({gone.what, vague}, {"other words", vague}));
     }
     // What is quoted is data; an apostrophe quotes nothing.
-    const std::string other_offset = with("offset 64", "offset 128");
-    EXPECT_TRUE(cinnabar::explain::is_same_cause(violation("'one' isn't 'here'", order),
-                                                 violation("'that's' isn't ''", other_offset)));
-    EXPECT_TRUE(cinnabar::explain::is_same_cause(violation("text b'one' and u''", order),
-                                                 violation("text b'o' and u'more'", other_offset)))
+    EXPECT_TRUE(are_same({"'one' isn't 'here'", order}, {"'that's' isn't ''", other_offset}));
+    EXPECT_TRUE(are_same({"text b'one' and u''", order}, {"text b'o' and u'more'", other_offset}))
         << "as Python prints it";
     EXPECT_FALSE(
-        cinnabar::explain::is_same_cause(violation("it isn't a, and can't b", order),
-                                         violation("it isn't b, and can't b", other_offset)));
+        are_same({"it isn't a, and can't b", order}, {"it isn't b, and can't b", other_offset}));
     // What is not reduced has no order: there are its words alone, or no image at all.
-    const crash::Violation hung = violation("no end within 50 ms", "");
-    EXPECT_TRUE(cinnabar::explain::is_same_cause(hung, hung));
-    EXPECT_FALSE(cinnabar::explain::is_same_cause(hung, violation("other words", "")));
-    EXPECT_FALSE(cinnabar::explain::is_same_cause(hung, violation("no end within 50 ms", order)));
-    crash::Violation misuse = hung;
-    misuse.crash_point = 0;
-    EXPECT_FALSE(cinnabar::explain::is_same_cause(misuse, misuse));
+    const Found hung{"no end within 50 ms", {}};
+    EXPECT_TRUE(are_same(hung, hung));
+    EXPECT_FALSE(are_same(hung, {"other words", {}}));
+    EXPECT_FALSE(are_same(hung, {hung.what, order}));
+    const Found misuse{.what = hung.what, .order = {}, .crash_point = 0};
+    EXPECT_FALSE(are_same(misuse, misuse));
 }
 
 }  // namespace

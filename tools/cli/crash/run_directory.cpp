@@ -70,7 +70,7 @@ class CommandSubject final : public directory::Subject {
     directory::OutputLine meaning_of(std::string_view line) const override {
         constexpr size_t bytes_max = 400;
         const std::string text = printable(line.substr(0, bytes_max));
-        return {sim::Trace::Kind::print, text, "'" + text + "' is printed, and so acknowledged"};
+        return {sim::Trace::Kind::print, text, explain::Deadline::of_output(text)};
     }
 
     void complete(std::string_view, crash::Report&) const override {}

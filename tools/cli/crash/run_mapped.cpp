@@ -338,7 +338,8 @@ Result<void> check_recorded(const RunRequest& request, const Result<std::string>
                     "--dir tests programs that use write");
 }
 
-Result<crash::Report> search(const RunRequest& request, const MappedRecording& recording) {
+Result<crash::Report> search(const RunRequest& request, const MappedRecording& recording,
+                             bool& blames_untraced_store) {
     if (Interruption::has_come())
         say("searching what was recorded, for up to " + std::to_string(kSearchAfterSignal.count()) +
             " s; another signal ends that");
@@ -352,6 +353,9 @@ Result<crash::Report> search(const RunRequest& request, const MappedRecording& r
         if (now - shown < std::chrono::milliseconds(200)) return;
         shown = now;
         progress.by_now(stage + search.progress());
+    };
+    subject->on_finding = [&](const explain::Finding& finding) {
+        blames_untraced_store = blames_untraced_store || finding.loses_untraced_store;
     };
     const auto time = request.options.search_time_max;
     auto report = crash::test_mapped(
@@ -383,7 +387,7 @@ void add_unnoticed_faults(const MappedRecording& recording, crash::Report& repor
 
 // `left` is the mark of the file as the previous run left it.
 void add_remarks(const RunRequest& request, const MappedRecording& recording,
-                 const std::string& left, crash::Report& report) {
+                 const std::string& left, bool blames_untraced_store, crash::Report& report) {
     const auto remark_if = [&](bool is_so, const char* rule) {
         if (is_so) report.remarks.push_back({rule, "", 1});
     };
@@ -414,11 +418,7 @@ void add_remarks(const RunRequest& request, const MappedRecording& recording,
     remark_if(request.notes().read(kEarlyStoresNote).has_value(),
               "limit: not all stores before the program's first flush were traced, so no image has "
               "a part of the untraced stores to one cache line");
-    const auto blames_untraced_store = [](const crash::Violation& one) {
-        return one.lost.find(", before ") != std::string::npos;
-    };
-    remark_if(request.notes().read(kUnorderedNote) &&
-                  std::ranges::any_of(report.violations, blames_untraced_store),
+    remark_if(request.notes().read(kUnorderedNote) && blames_untraced_store,
               "limit: until the program's first own flush, the stores before a call of libpmem "
               "have no order; if it relies on their order within a cache line, let it flush any "
               "line of the file at its start");
@@ -467,13 +467,16 @@ Result<crash::Report> test_file(const RunRequest& request) {
         return fail(usable.error());
     const auto other_files = side_files.remark(request.notes().read(kPathNote).value_or(""));
     const auto no_verdict = reason_for_no_verdict(request.notes());
-    auto report = no_verdict ? report_without_verdict(*no_verdict) : search(request, recording);
+    bool blames_untraced_store = false;
+    auto report = no_verdict ? report_without_verdict(*no_verdict)
+                             : search(request, recording, blames_untraced_store);
     if (!report) return report;
     if (const auto unseen = request.notes().read(kUnseenNote); unseen && !no_verdict) {
         if (report->clean())
             report->remarks.push_back({*unseen, "", 1});
         else
             report = report_without_verdict(*unseen);
+        blames_untraced_store = false;
         remove_violations(request);
     }
     recording.remove();  // The copy of the file may need its space.
@@ -485,7 +488,7 @@ Result<crash::Report> test_file(const RunRequest& request) {
     if (Interruption::has_come()) report->workload_end = Interruption::text();
     if (report->workload_end.empty()) add_unnoticed_faults(recording, *report);
     if (other_files) report->remarks.push_back(*other_files);
-    add_remarks(request, recording, left, *report);
+    add_remarks(request, recording, left, blames_untraced_store, *report);
     if (report->clean() && request.notes().read(kSecondNote))
         return fail(Errc::invalid_argument, "two programs of the workload map '" + request.file +
                                                 "', and only one was traced; test each in a "

@@ -54,9 +54,13 @@ std::string name_of_call(const Recording& recording, const Call& call) {
            (is_directory ? in_quotes(directory_name(recording, call.path)) : paths_of(call));
 }
 
+explain::Phrase phrase_of_call(const Recording& recording, size_t call) {
+    return name_of_call(recording, recording.calls[call]) + " (call " +
+           explain::Phrase::data(call + 1) + ")";
+}
+
 std::string text_of_call(const Recording& recording, size_t call) {
-    return name_of_call(recording, recording.calls[call]) + " (call " + std::to_string(call + 1) +
-           ")";
+    return phrase_of_call(recording, call).text;
 }
 
 std::string text_of_time(const Recording& recording, Time time) {
@@ -71,7 +75,7 @@ explain::Description describe_change(const Recording& recording, size_t change) 
         part = "the sector at " + std::to_string(made.position * recording.store.sector_bytes());
     else if (made.kind != Change::Kind::naming)
         part = "the size " + std::to_string(made.position);
-    return {text_of_call(recording, made.call), part};
+    return {phrase_of_call(recording, made.call), part};
 }
 
 std::string_view line_printed_by(const Recording& recording, size_t call) {

@@ -13,6 +13,7 @@ namespace cinnabar::crash::directory {
 
 // "rename of 'tmp' to 'state' (call 4)". Calls are numbered from 1.
 std::string text_of_call(const Recording& recording, size_t call);
+explain::Phrase phrase_of_call(const Recording& recording, size_t call);
 std::string name_of_call(const Recording& recording, const Call& call);  // without its number
 // What a crash at this time comes just before.
 std::string text_of_time(const Recording& recording, Time time);

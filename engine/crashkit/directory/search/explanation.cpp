@@ -89,10 +89,10 @@ void reconcile_orders(const Recording& recording, std::vector<Explanation>& all)
                    call_of(other.finding.surviving_store) == lost->call;
         };
         if (std::ranges::any_of(all, is_opposite))
-            one.violation.order = "no order helps: " + text_of_call(recording, lost->call) +
-                                  " must survive together with " +
-                                  text_of_call(recording, survivor->call) +
-                                  "; publish both with one rename, or log them first";
+            one.set_order({"no order helps: " + phrase_of_call(recording, lost->call) +
+                           " must survive together with " +
+                           phrase_of_call(recording, survivor->call) +
+                           "; publish both with one rename, or log them first"});
     }
 }
 
@@ -109,8 +109,8 @@ Explanation Explainer::explain(size_t index, CrashPoint& point, Verdict verdict,
     explain::Finding finding = explain::explain(failure_of(point, target), violation);
     if (is_early_survivor_incidental(point, finding)) {
         finding.surviving_store.reset();
-        violation.order = finding.lost_store->where + " must be durable before " +
-                          deadline_of(point, *finding.lost_store);
+        finding.order = explain::Order::before(finding.lost_store->where,
+                                               deadline_of(point, *finding.lost_store));
     }
     const Recording& recording = timeline_.recording();
     const auto &lost = finding.lost_store, &survivor = finding.surviving_store;
@@ -119,15 +119,18 @@ Explanation Explainer::explain(size_t index, CrashPoint& point, Verdict verdict,
         must_precede(recording, recording.calls[survivor->call],
                      recording.changes[lost->sequence])) {
         finding.fix.reset();
-        violation.order = "no sync helps: " + lost->where + " must survive together with " +
-                          survivor->where + ", which has to come first";
+        finding.order = {"no sync helps: " + lost->where + " must survive together with " +
+                         survivor->where + ", which has to come first"};
         if (const std::string& above = recording.calls[survivor->call].path;
             relative_to(above, replaced))
             replaced = above;
     }
     if (!lost && survivor && recording.changes[survivor->sequence].kind == Change::Kind::naming &&
         recording.naming(recording.changes[survivor->sequence]).names.front().second == 0)
-        violation.order += "; if that name must always exist, rename its successor over it instead";
+        finding.order.words =
+            finding.order.words +
+            "; if that name must always exist, rename its successor over it instead";
+    violation.order = finding.order.words.text;
     violation.source = source_of(finding);
     Explanation explanation{.violation = std::move(violation),
                             .finding = finding,
@@ -180,7 +183,7 @@ explain::Failure Explainer::failure_of(CrashPoint& point, const Violation& viola
             [this, &point] {
                 const auto promise = broken_promise(point, 0);
                 return promise
-                           ? *promise +
+                           ? promise->words +
                                  ", but every image fails: is the acknowledged data "
                                  "written by then?"
                            : "the durable state already fails, whichever unsynced calls survive";
@@ -196,7 +199,7 @@ explain::Failure Explainer::failure_of(CrashPoint& point, const Violation& viola
 
 // The acknowledgement without which, and without all later ones, the image is correct. Lines up to
 // the time `after` are not considered.
-std::optional<std::string> Explainer::broken_promise(const CrashPoint& point, Time after) {
+std::optional<explain::Deadline> Explainer::broken_promise(const CrashPoint& point, Time after) {
     const DirectoryState state = point.state();
     std::string printed(timeline_.output_before(point.time()));
     size_t promises = 0;
@@ -204,9 +207,9 @@ std::optional<std::string> Explainer::broken_promise(const CrashPoint& point, Ti
          end > timeline_.printed_by(after) && promises < kPromisesMax;) {
         const size_t begin = end < 2 ? 0 : printed.rfind('\n', end - 2) + 1;
         const std::string line = printed.substr(begin, end - begin);
-        std::string promise = subject_.meaning_of(line.substr(0, line.find('\n'))).promise;
+        auto promise = subject_.meaning_of(line.substr(0, line.find('\n'))).promise;
         end = begin;
-        if (promise.empty()) continue;
+        if (!promise) continue;
         ++promises;
         printed.erase(begin, line.size());
         if (recoveries_.judge(state, printed).what.empty()) return promise;
@@ -215,13 +218,13 @@ std::optional<std::string> Explainer::broken_promise(const CrashPoint& point, Ti
 }
 
 // If possible it asks with the earlier calls surviving, so that they break no promise of their own.
-std::string Explainer::deadline_of(CrashPoint& point, const explain::Finding::Store& lost) {
+explain::Deadline Explainer::deadline_of(CrashPoint& point, const explain::Finding::Store& lost) {
     const explain::Lines selection = point.selection();
     point.lose([&](uint32_t change) { return change >= lost.sequence; });
     if (judge(point).what.empty()) point.select(selection);
     const auto promise = broken_promise(point, time_of(lost.call));
     point.select(selection);
-    return promise.value_or("what was durable or acknowledged by then");
+    return promise.value_or(explain::Deadline{.words = "what was durable or acknowledged by then"});
 }
 
 // An earlier call may have to survive only so that the failure has these words and not others.

@@ -41,8 +41,8 @@ class Explainer {
     Verdict judge(const CrashPoint& point);
     Verdict simplest_failure(CrashPoint& point, const Verdict& verdict);
     explain::Failure failure_of(CrashPoint& point, const Violation& violation);
-    std::optional<std::string> broken_promise(const CrashPoint& point, Time after);
-    std::string deadline_of(CrashPoint& point, const explain::Finding::Store& lost);
+    std::optional<explain::Deadline> broken_promise(const CrashPoint& point, Time after);
+    explain::Deadline deadline_of(CrashPoint& point, const explain::Finding::Store& lost);
     bool is_early_survivor_incidental(CrashPoint& point, const explain::Finding& finding);
     std::string source_of(const explain::Finding& finding) const;
 
