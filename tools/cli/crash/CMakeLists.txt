@@ -2,7 +2,7 @@
 file(RELATIVE_PATH from_programs_to_libraries
      ${CMAKE_INSTALL_FULL_BINDIR} ${CMAKE_INSTALL_FULL_LIBDIR})
 add_executable(cinnabar_crash_program main.cpp accepted_file.cpp campaign_report.cpp explain_log.cpp
-               old_report.cpp recovery_command.cpp run_directory.cpp run_mapped.cpp run_workload.cpp
+               launcher.cpp request.cpp old_report.cpp recovery_command.cpp run_directory.cpp run_mapped.cpp run_workload.cpp
                mapped_recording.cpp side_file_history.cpp side_files.cpp verb_log.cpp verb_run.cpp
                place_names.cpp recording_end.cpp workload_watcher.cpp ../preload/recording_file.cpp)
 set_target_properties(cinnabar_crash_program PROPERTIES

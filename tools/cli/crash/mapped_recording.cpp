@@ -22,10 +22,11 @@ bool is_subsequence(std::string_view part, std::string_view whole) {
 // The tracer misses output that takes no system call of the workload, as with io_uring. The
 // preloaded library misses output that is overwritten, as by `echo >/dev/stdout`.
 MappedRecording::MappedRecording(const Notes& notes)
-    : path_(notes.path_of(kRecordingNote)),
-      environment_(notes.take(kEnvironmentNote)),
+    : notes_(notes),
+      path_(notes.path_of(kRecordingNote)),
       missing_end_(notes.take(kEndNote)),
       observations_(decode_observations(notes.take(kObservationsNote))) {
+    ::unlink(notes.path_of(kNoteFile).c_str());  // The environment may have secrets.
     summarise();
     std::string observed;
     for (const Observation& one : observations_)

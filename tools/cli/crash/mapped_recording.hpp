@@ -22,7 +22,7 @@ class MappedRecording {
     bool is_output_late() const { return is_output_late_; }
     // The lines are in the order in which they count.
     const std::string& output() const { return output_; }
-    const std::string& environment() const { return environment_; }
+    const NoteList& notes() const { return notes_; }
     const std::vector<Observation>& observations() const { return observations_; }
     Result<void> check_complete() const;
 
@@ -36,7 +36,8 @@ class MappedRecording {
   private:
     void summarise();
 
-    const std::string path_, environment_, missing_end_;
+    const NoteList notes_;
+    const std::string path_, missing_end_;
     const std::vector<Observation> observations_;
     std::vector<Observation> prints_;  // If there are any, they replace those of the recording.
     std::string output_;

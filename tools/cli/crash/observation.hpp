@@ -19,8 +19,6 @@ inline constexpr const char* kStatusNote = "status.txt";
 inline constexpr const char* kUntracedNote = "untraced.txt";
 // The events that a process could not record, because it has run no exit handler.
 inline constexpr const char* kEndNote = "end";
-// It exists if a process has died of SIGSEGV.
-inline constexpr const char* kSegmentationFaultNote = "segmentation-fault.txt";
 
 struct Observation {
     enum class Kind : uint8_t {

@@ -1,7 +1,7 @@
 // Keeps the JSON report of an earlier run from passing for that of a run which ends without one.
 #pragma once
 
-#include "run_workload.hpp"
+#include "request.hpp"
 
 namespace cinnabar::tool {
 

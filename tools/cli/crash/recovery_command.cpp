@@ -4,6 +4,7 @@
 #include <poll.h>
 #include <sys/inotify.h>
 #include <sys/ioctl.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -13,12 +14,11 @@
 #include <array>
 #include <csignal>
 #include <cstring>
+#include <new>
 #include <sstream>
 
-#include "command_verdict.hpp"
 #include "crashkit/crash/unavailable.hpp"
 #include "os/file.hpp"
-#include "run_workload.hpp"
 
 namespace cinnabar::tool {
 
@@ -49,7 +49,7 @@ ssize_t read_into(std::string& text, int file, size_t bytes_max) {
     std::array<char, 4096> bytes = {};
     const ssize_t length =
         TEMP_FAILURE_RETRY(::read(file, bytes.data(), std::min(bytes.size(), bytes_max)));
-    if (length > 0 && text.size() < kSaidMax)
+    if (length > 0 && text.size() < RecoveryEnd::kSaidMax)
         text.append(bytes.data(), static_cast<size_t>(length));
     return length;
 }
@@ -70,32 +70,31 @@ std::string said_by(pid_t command, int file) {
     for (ssize_t length = 1; there > 0 && length > 0; there -= static_cast<int>(length))
         length = read_into(text, file, static_cast<size_t>(there));
     ::close(end);
-    while (text.ends_with('\n')) text.pop_back();
     return text;
 }
 
-constexpr const char *kOpened = "opened.txt", *kSaid = "said.txt", *kInput = "input";
+constexpr const char* kInput = "input";
 
-// Leaves a note once a command has opened its image while this lives.
-class OpenedNote {
+// Sets a flag once a command has opened its image while this lives.
+class OpenWatch {
   public:
-    OpenedNote(const Notes& notes, const std::string& image) : notes_(notes) {
+    OpenWatch(bool& has_opened, const std::string& image) : has_opened_(has_opened) {
         // Closing an inotify descriptor takes milliseconds, and each image has a new process.
-        if (notes.read(kOpened)) return;
+        if (has_opened) return;
         file_ = ::inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
         ::inotify_add_watch(file_, image.c_str(), IN_OPEN);
     }
-    ~OpenedNote() {
+    ~OpenWatch() {
         if (file_ < 0) return;
         std::array<char, 4096> events = {};
-        if (::read(file_, events.data(), events.size()) > 0) notes_.write(kOpened);
+        if (::read(file_, events.data(), events.size()) > 0) has_opened_ = true;
         ::close(file_);
     }
-    OpenedNote(const OpenedNote&) = delete;
-    OpenedNote& operator=(const OpenedNote&) = delete;
+    OpenWatch(const OpenWatch&) = delete;
+    OpenWatch& operator=(const OpenWatch&) = delete;
 
   private:
-    const Notes& notes_;
+    bool& has_opened_;
     int file_ = -1;
 };
 
@@ -127,7 +126,32 @@ void add_to_environment(const std::string& variables) {
     }
 }
 
+void* shared_memory(size_t bytes) {
+    void* const memory =
+        ::mmap(nullptr, bytes, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (memory == MAP_FAILED) throw std::bad_alloc();
+    return memory;
+}
+
 }  // namespace
+
+// A worker writes it while the search waits for that worker.
+struct RecoveryCommand::Shared {
+    bool has_opened_an_image = false;
+    int status = 0;
+    size_t said_bytes = 0;
+    std::array<char, RecoveryEnd::kSaidMax> said = {};
+};
+
+RecoveryCommand::RecoveryCommand(std::string line, Notes notes, std::string environment)
+    : line_(std::move(line)),
+      notes_(std::move(notes)),
+      environment_(std::move(environment)),
+      shared_(new (shared_memory(sizeof(Shared))) Shared) {}
+
+RecoveryCommand::~RecoveryCommand() {
+    ::munmap(shared_, sizeof(Shared));
+}
 
 Result<void> RecoveryCommand::set_input(std::string_view input) {
     const auto file = os::File::open(notes_.path_of(kInput), O_WRONLY | O_CREAT);
@@ -142,11 +166,9 @@ Result<void> RecoveryCommand::set_input(std::string_view input) {
 
 void RecoveryCommand::become(const std::string& image, int output) const {
     ::prctl(PR_SET_PDEATHSIG, SIGKILL);  // with the worker, where that one is killed
-    ::dup2(::open(notes_.path_of(kInput).c_str(), O_RDONLY), STDIN_FILENO);
-    ::dup2(output, STDOUT_FILENO);
-    ::dup2(output, STDERR_FILENO);
     add_to_environment(environment_);
-    execute({"/bin/sh", "-c", line_ + " \"$1\"", "sh", image});
+    become_recovery(line_, image, ::open(notes_.path_of(kInput).c_str(), O_RDONLY | O_CLOEXEC),
+                    output);
 }
 
 std::string RecoveryCommand::run(const std::string& image) const {
@@ -154,7 +176,7 @@ std::string RecoveryCommand::run(const std::string& image) const {
     if (::pipe2(said, O_CLOEXEC) != 0)
         throw crash::Unavailable("cannot create a pipe to the recovery command");
     const Unmoved unmoved;
-    const OpenedNote opened(notes_, image);
+    const OpenWatch opened(shared_->has_opened_an_image, image);
     const pid_t child = ::fork();
     if (child == 0) {
         unmoved.end();
@@ -167,18 +189,20 @@ std::string RecoveryCommand::run(const std::string& image) const {
     int status = 0;
     if (::waitpid(child, &status, 0) != child)
         throw crash::Unavailable("cannot wait for the recovery command");
-    if (status != 0) notes_.write(kSaid, text);
-    return text_of_end(WIFSIGNALED(status),
-                       WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status), text);
+    shared_->status = status;
+    shared_->said_bytes = text.copy(shared_->said.data(), shared_->said.size());
+    return last_end().text();
 }
 
-std::string RecoveryCommand::verdict_on(std::string_view end, bool is_acknowledged_in_file) const {
-    return verdict_on_end(end, notes_.read(kSaid).value_or(""),
-                          input_bytes_ > 0 || is_acknowledged_in_file, memory_bytes_);
+RecoveryEnd RecoveryCommand::last_end() const {
+    const int status = shared_->status;
+    return {WIFSIGNALED(status),
+            WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status),
+            {shared_->said.data(), shared_->said_bytes}};
 }
 
 bool RecoveryCommand::has_opened_an_image() const {
-    return notes_.read(kOpened).has_value();
+    return shared_->has_opened_an_image;
 }
 
 }  // namespace cinnabar::tool

@@ -8,17 +8,15 @@
 #include <unistd.h>
 
 #include <chrono>
-#include <cstdio>
 #include <utility>
 
 #include "accepted_file.hpp"
-#include "command_verdict.hpp"
 #include "crashkit/directory/context.hpp"
 #include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/subject.hpp"
 #include "crashkit/explain/text.hpp"
-#include "harness/progress.hpp"
 #include "interruption.hpp"
+#include "launcher.hpp"
 #include "os/file.hpp"
 
 namespace cinnabar::tool {
@@ -38,30 +36,25 @@ class CommandSubject final : public directory::Subject {
 
     int recover(const std::string& image, std::string_view printed, int output) override {
         const int input = ::memfd_create("cinnabar-acknowledged", MFD_CLOEXEC);
-        ::dup2(output, STDOUT_FILENO);
-        ::dup2(output, STDERR_FILENO);
         directory::write_all(input, printed);
-        if (::lseek(input, 0, SEEK_SET) != 0 || ::dup2(input, STDIN_FILENO) < 0) return 126;
-        execute({"/bin/sh", "-c", request_.recover_command + " \"$1\"", "sh", image});
+        become_recovery(request_.recover_command, image, input, output);
     }
 
     bool recovery_reads_output() const override { return true; }
 
     crash::Verdict judge(directory::Ending ending, const std::string& said,
                          std::string_view printed) override {
-        std::string text = said.substr(0, kSaidMax);
-        while (text.ends_with('\n')) text.pop_back();
-        const bool is_signal = ending.kind == directory::Ending::Kind::signalled;
-        if (!is_signal && ending.number == 2 && printed.empty())
+        const RecoveryEnd end(ending.kind == directory::Ending::Kind::signalled, ending.number,
+                              said);
+        if (end.refuses() && printed.empty())
             return {crash::ViolationKind::wrong,
                     "the recovery command rejected the image, although it accepts the data that "
                     "the directory started with" +
-                        (text.empty() ? "" : ": " + text),
+                        end.output_text(),
                     true};
         const std::string what =
-            verdict_on_end(text_of_end(is_signal, ending.number, text), text, !printed.empty(),
-                           request_.options.search.recovery_memory_bytes_max);
-        if (what.starts_with(kCannotBeRun))
+            end.verdict(!printed.empty(), request_.options.search.recovery_memory_bytes_max);
+        if (end.could_not_run())
             throw_error(Errc::invalid_argument,
                         "--recover-cmd '" + request_.recover_command + "': " + what);
         return {crash::ViolationKind::wrong, what};
@@ -85,7 +78,7 @@ class CommandSubject final : public directory::Subject {
 
 // Each run of the workload needs the same input, so a pipe is replaced by a copy of its
 // content. A pipe that stays silent is taken to be unused.
-Result<void> keep_input() {
+Result<void> keep_input(const RunRequest& request) {
     constexpr int kSilenceMilliseconds = 1000;
     constexpr size_t kBytesMax = size_t{256} << 20;
     struct stat status = {};
@@ -100,9 +93,7 @@ Result<void> keep_input() {
     while (!Interruption::has_come() && bytes <= kBytesMax) {
         if (::poll(&input, 1, kSilenceMilliseconds) <= 0) {
             if (!std::exchange(has_waited, true) && !Interruption::has_come())
-                std::fputs(
-                    "cinnabar: the test waits for the end of standard input, which each run gets\n",
-                    stderr);
+                request.say("the test waits for the end of standard input, which each run gets");
             continue;
         }
         const ssize_t length = ::read(STDIN_FILENO, buffer.data(), buffer.size());
@@ -124,12 +115,12 @@ Result<crash::Report> test_directory(const RunRequest& request) {
     auto accepted = read_accepted(request.accepted_file);
     if (!accepted) return fail(accepted.error());
     if (directory::reruns_workload(request.options))
-        if (const auto kept = keep_input(); !kept) return fail(kept.error());
-    bench::TerminalProgress progress;
+        if (const auto kept = keep_input(request); !kept) return fail(kept.error());
+    const Progress progress = request.new_progress();
     crash::DirectoryOptions options = request.options;
     options.accepted = std::move(*accepted);
     options.on_progress = [&](const std::string& text) {
-        progress.by_now(text);
+        progress(text);
         return !Interruption::has_come();
     };
     CommandSubject subject(request);

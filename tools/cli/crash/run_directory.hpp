@@ -4,7 +4,7 @@
 
 #include "cinnabar/crash.hpp"
 #include "cinnabar/result.hpp"
-#include "run_workload.hpp"
+#include "request.hpp"
 
 namespace cinnabar::tool {
 

@@ -10,17 +10,15 @@
 #include <filesystem>
 #include <memory>
 
-#include "command_verdict.hpp"
 #include "crashkit/crash/file_before.hpp"
 #include "crashkit/crash/mapped_subject.hpp"
 #include "crashkit/crash/reply_remarks.hpp"
 #include "crashkit/explain/image_file.hpp"
-#include "harness/progress.hpp"
 #include "interruption.hpp"
 #include "leftover_processes.hpp"
 #include "mapped_recording.hpp"
-#include "output.hpp"
 #include "recovery_command.hpp"
+#include "run_workload.hpp"
 #include "side_file_history.hpp"
 #include "side_files.hpp"
 #include "workload_watcher.hpp"
@@ -47,14 +45,14 @@ constexpr const char* kBlockedFaults =
     "workload dies only under this command, leave that signal unblocked, or use --calls-only";
 
 // Why the recording proves nothing, even if all of its images pass.
-std::optional<std::string> reason_for_no_verdict(const Notes& notes) {
-    if (notes.read(kFailedCallNote)) return kFailedCall;
-    if (notes.read(kUnseenMappingNote)) return kUnseenMapping;
+std::optional<std::string> reason_for_no_verdict(const NoteList& notes) {
+    if (notes.has(Note::Kind::failed_call)) return kFailedCall;
+    if (notes.has(Note::Kind::unseen_mapping)) return kUnseenMapping;
     return std::nullopt;
 }
 
-bool may_have_died_of_tracing(const Notes& notes) {
-    return notes.read(kGuardedNote) && notes.read(kSegmentationFaultNote);
+bool may_have_died_of_tracing(const NoteList& notes) {
+    return notes.has(Note::Kind::guarded) && notes.has(Note::Kind::segmentation_fault);
 }
 
 void clear(const Notes& notes) {
@@ -80,12 +78,16 @@ class CommandTest {
     ~CommandTest() {
         workers_.reset();
         if (const std::string left = descendants_.kill(); !left.empty())
-            say("the recovery command has ended" + left);
+            request_.say("the recovery command has ended" + left);
     }
     CommandTest(const CommandTest&) = delete;
     CommandTest& operator=(const CommandTest&) = delete;
 
     bool has_refused_all() const { return has_refused_ && accepted_at_ == kNever; }
+
+    bool is_failure_to_run(const crash::Violation& violation) const {
+        return failures_to_run_.contains(violation.what);
+    }
 
     // Says what may have kept the recovery command from checking its images.
     void add_remarks(crash::Report& report) const {
@@ -115,7 +117,7 @@ class CommandTest {
         return crash::MappedSubject{
             .play = [this](const crash::Sink& sink) { return play(sink); },
             .workers = *workers_,
-            .check = [this](auto end, auto&) { return verdict_on(end); },
+            .check = [this](auto, auto&) { return verdict_on(command_.last_end()); },
             .history = history_,
             .record_recovery = [this](auto image, Domain) { return record_recovery(image); },
             .output = recording_.output(),
@@ -133,11 +135,15 @@ class CommandTest {
 
     // A side file may also describe a pool that is still being created. So its change forbids a
     // refusal only if the command has accepted an image from before that change.
-    std::string verdict_on(std::string_view end) {
-        if (end == "exit 0") accepted_at_ = std::min(accepted_at_, date_);
-        has_refused_ = has_refused_ || end == "exit 2";
+    std::string verdict_on(const RecoveryEnd& end) {
+        if (end.accepts()) accepted_at_ = std::min(accepted_at_, date_);
+        has_refused_ = has_refused_ || end.refuses();
         const auto change = changes_.upper_bound(accepted_at_);
-        return command_.verdict_on(end, change != changes_.end() && *change <= date_);
+        const bool is_acknowledged =
+            command_.has_input() || (change != changes_.end() && *change <= date_);
+        std::string what = end.verdict(is_acknowledged, options_.recovery_memory_bytes_max);
+        if (end.could_not_run()) failures_to_run_.insert(what);
+        return what;
     }
 
     // A change of a side file may acknowledge something, like output.
@@ -163,6 +169,7 @@ class CommandTest {
                 .and_then([&] { return command_.set_input(recording_.output()); })
                 .and_then([&] {
                     return run_to_end(
+                        request_,
                         {.become = [&] { watch_looks(become, request_.notes()); },
                          .file = path,
                          .notes = {request_.notes().path_of("inside.")},
@@ -184,28 +191,28 @@ class CommandTest {
         ::unlink(path.c_str());
         if (const auto written = explain::write_file(path, image); !written)
             return fail(written.error());
-        const auto ending = record({
-            .become = [&] { command_.become(path, ::open("/dev/null", O_WRONLY)); },
-            .file = path,
-            .notes = notes,
-            .sector_bytes = request_.options.sector_bytes,
-            .time_max = 4 * options_.recovery_time_max + std::chrono::seconds(20),
-            .traces_calls_only = request_.traces_calls_only,
-        });
+        const auto ending = record(
+            request_, {
+                          .become = [&] { command_.become(path, ::open("/dev/null", O_WRONLY)); },
+                          .file = path,
+                          .notes = notes,
+                          .time_max = 4 * options_.recovery_time_max + std::chrono::seconds(20),
+                      });
         ::unlink(path.c_str());
         if (!ending) return fail(ending.error());
         const auto recording = std::make_shared<MappedRecording>(notes);
         if (Interruption::has_come()) return fail(Errc::io, "");
         if (!recording->exists()) return [](const crash::Sink&) { return Result<void>(); };
         if (const auto whole = recording->check_complete(); !whole) return fail(whole.error());
+        const NoteList& noted = recording->notes();
         constexpr const char* kTwoPrograms =
             "two programs of the recovery command store to the image, and only one is traced";
-        if (notes.read(kTogetherNote)) return fail(Errc::io, kTwoPrograms);
-        if (const auto unseen = notes.read(kUnseenNote)) return fail(Errc::io, *unseen);
-        if (notes.read(kUnseenMappingNote)) return fail(Errc::io, kUnseenMapping);
-        if (notes.read(kFailedCallNote))
+        if (noted.has(Note::Kind::together)) return fail(Errc::io, kTwoPrograms);
+        if (noted.has(Note::Kind::unseen)) return fail(Errc::io, noted.last(Note::Kind::unseen));
+        if (noted.has(Note::Kind::unseen_mapping)) return fail(Errc::io, kUnseenMapping);
+        if (noted.has(Note::Kind::failed_call))
             return fail(Errc::io, "a system call of the traced recovery failed with EFAULT");
-        const std::string untraced = notes.read(kSecondNote) ? kTwoPrograms
+        const std::string untraced = noted.has(Note::Kind::second) ? kTwoPrograms
                                      : !recording->has_ended()
                                          ? "the recovery command called _exit, died or hung"
                                          : "";
@@ -226,10 +233,10 @@ class CommandTest {
     std::set<uint64_t> changes_;     // The dates at which side files change.
     uint64_t accepted_at_ = kNever;  // The earliest date with an image that was accepted.
     bool has_refused_ = false;
+    std::set<std::string> failures_to_run_;
     const LeftoverProcesses descendants_;
     RecoveryCommand command_{request_.recover_command, request_.notes(),
-                             request_.options.search.recovery_memory_bytes_max,
-                             recording_.environment()};
+                             recording_.notes().last(Note::Kind::environment)};
     const crash::Options& options_ = request_.options.search;
     const crash::Test test_{.recover_file = [this](auto& image) { return command_.run(image); }};
     const crash::History history_;
@@ -249,18 +256,24 @@ Result<void> begin_run(const RunRequest& request) {
     if (error) return fail(Errc::io, "'" + folder + "' cannot be created: " + error.message());
     clear(request.notes());
     if (auto created = explain::write_file(output, {}); !created) return created;
-    // A workload that becomes another user needs to write the folder, and to read its output.
-    if (struct stat status = {}; ::stat(folder.c_str(), &status) == 0)
-        ::chmod(output.c_str(), S_IRUSR | S_IWUSR | (status.st_mode & (S_IWGRP | S_IWOTH)) << 1);
+    // A workload that becomes another user needs to write the folder and its notes, and to read its
+    // output.
+    request.notes().write(kNoteFile);
+    if (struct stat status = {}; ::stat(folder.c_str(), &status) == 0) {
+        const mode_t writers = status.st_mode & (S_IWGRP | S_IWOTH);
+        ::chmod(output.c_str(), S_IRUSR | S_IWUSR | writers << 1);
+        ::chmod(request.notes().path_of(kNoteFile).c_str(), S_IRUSR | S_IWUSR | writers);
+    }
     return {};
 }
 
 // If a directory was named, the recorded file is one that the workload has created.
 Result<void> undo_first_attempt(const RunRequest& request, const crash::FileBefore& before) {
+    const NoteList notes(request.notes());
     std::error_code ignored;
     if (std::filesystem::is_directory(request.file, ignored)) {
-        ::unlink(request.notes().take(kPathNote).c_str());
-    } else if (request.notes().read(kMappedFilesNote)) {
+        ::unlink(notes.last(Note::Kind::path).c_str());
+    } else if (notes.has(Note::Kind::mapped_file)) {
         if (auto restored = before.put_back(); !restored) return restored;
     }
     return begin_run(request);
@@ -282,26 +295,19 @@ Result<std::string> record_workload(const RunRequest& request, const crash::File
     Recorded program{.become = become,
                      .file = request.file,
                      .notes = notes,
-                     .sector_bytes = request.options.sector_bytes,
                      .time_max = request.options.workload_time_max,
                      .waits_for_descendants = true,
-                     .is_traced = request.options.replies_acknowledge,
-                     .traces_calls_only = request.traces_calls_only};
-    auto ending = record(program);
+                     .is_traced = request.options.replies_acknowledge};
+    auto ending = record(request, program);
     if (const auto reason = notes.read(kUntracedNote)) {
         const auto restored = undo_first_attempt(request, before);
         if (!restored) return fail(restored.error());
         notes.write(kUntracedNote, *reason);
         program.is_traced = false;
-        ending = record(program);
+        ending = record(request, program);
     }
     const std::string mark = crash::FileBefore(request.file).mark();
     notes.write(kLeftNote, mark.empty() ? "unknown" : mark);
-    if (notes.read(kTogetherNote))
-        return fail(Errc::invalid_argument,
-                    "two programs of the workload map '" + request.file +
-                        "' at the same time, so their stores cannot be told apart; test each in a "
-                        "separate run");
     return ending;
 }
 
@@ -314,13 +320,18 @@ Result<void> check_last_note(const Notes& notes) {
 
 Result<void> check_recorded(const RunRequest& request, const Result<std::string>& ending,
                             const MappedRecording& recording) {
+    if (recording.notes().has(Note::Kind::together))
+        return fail(Errc::invalid_argument,
+                    "two programs of the workload map '" + request.file +
+                        "' at the same time, so their stores cannot be told apart; test each in a "
+                        "separate run");
     if (!ending) return fail(ending.error());
     const bool ends_now =
         Interruption::has_come() && (!recording.exists() || !request.replay.empty());
     if (ends_now && ending->empty()) return fail(Errc::io, Interruption::text());
     if (ends_now || (!recording.exists() && !ending->empty()))
         return fail(Errc::not_found, *ending + ", and there is no report" +
-                                         (may_have_died_of_tracing(request.notes())
+                                         (may_have_died_of_tracing(recording.notes())
                                               ? std::string("; ") + kBlockedFaults
                                               : ""));
     if (recording.exists())
@@ -341,18 +352,18 @@ Result<void> check_recorded(const RunRequest& request, const Result<std::string>
 Result<crash::Report> search(const RunRequest& request, const MappedRecording& recording,
                              bool& blames_untraced_store) {
     if (Interruption::has_come())
-        say("searching what was recorded, for up to " + std::to_string(kSearchAfterSignal.count()) +
-            " s; another signal ends that");
+        request.say("searching what was recorded, for up to " +
+                    std::to_string(kSearchAfterSignal.count()) + " s; another signal ends that");
     CommandTest test(request, recording);
     auto subject = test.start();
     if (!subject) return fail(subject.error());
-    bench::TerminalProgress progress;
+    const Progress progress = request.new_progress();
     subject->on_progress = [&, shown = crash::TimeBudget::Clock::time_point()](
                                const char* stage, const crash::Search& search) mutable {
         const auto now = crash::TimeBudget::Clock::now();
         if (now - shown < std::chrono::milliseconds(200)) return;
         shown = now;
-        progress.by_now(stage + search.progress());
+        progress(stage + search.progress());
     };
     subject->on_finding = [&](const explain::Finding& finding) {
         blames_untraced_store = blames_untraced_store || finding.loses_untraced_store;
@@ -363,7 +374,7 @@ Result<crash::Report> search(const RunRequest& request, const MappedRecording& r
         {.time_max = time.count() == 0 ? kMappedSearchTime : time, .is_first_pass_certain = true});
     if (!report) return report;
     for (const crash::Violation& violation : report->violations)
-        if (violation.what.starts_with(kCannotBeRun))
+        if (test.is_failure_to_run(violation))
             return fail(Errc::invalid_argument,
                         "--recover-cmd '" + request.recover_command + "': " + violation.what);
     if (report->clean() && !report->stopped && recording.has_ended() && test.has_refused_all())
@@ -391,10 +402,10 @@ void add_remarks(const RunRequest& request, const MappedRecording& recording,
     const auto remark_if = [&](bool is_so, const char* rule) {
         if (is_so) report.remarks.push_back({rule, "", 1});
     };
-    remark_if(!left.empty() && request.notes().read(kBeganNote) == left,
+    remark_if(!left.empty() && recording.notes().last(Note::Kind::began_with) == left,
               "the file started as the previous run left it, so the workload may have had nothing "
               "to do: restore the file to its state before that run");
-    remark_if(request.notes().read(kChildNote).has_value(),
+    remark_if(recording.notes().has(Note::Kind::child),
               "a process that the workload forked after mapping the file also flushes it, which is "
               "not traced: flush from one process only");
     const std::vector<Observation>& observed = recording.observations();
@@ -408,21 +419,21 @@ void add_remarks(const RunRequest& request, const MappedRecording& recording,
     remark_if(request.traces_calls_only || !kCanTraceInstructions,
               "the program's own flush instructions were not traced, and libpmem2 was left to sync "
               "the sectors of a disk");
-    remark_if(may_have_died_of_tracing(request.notes()), kBlockedFaults);
+    remark_if(may_have_died_of_tracing(recording.notes()), kBlockedFaults);
     remark_if(
         !report.clean() &&
             std::ranges::count(observed, Observation::Kind::boot_id, &Observation::kind) != 0,
         "limit: the workload reads the kernel's boot id, which the recovery finds unchanged; "
         "a program that then trusts data without a sync needs --dir, which gives it a new id");
-    remark_if(request.notes().read(kTransactionsNote).has_value(), kTransactionsRemark);
-    remark_if(request.notes().read(kEarlyStoresNote).has_value(),
+    remark_if(recording.notes().has(Note::Kind::transactions), kTransactionsRemark);
+    remark_if(recording.notes().has(Note::Kind::early_stores),
               "limit: not all stores before the program's first flush were traced, so no image has "
               "a part of the untraced stores to one cache line");
-    remark_if(request.notes().read(kUnorderedNote) && blames_untraced_store,
+    remark_if(recording.notes().has(Note::Kind::unordered) && blames_untraced_store,
               "limit: until the program's first own flush, the stores before a call of libpmem "
               "have no order; if it relies on their order within a cache line, let it flush any "
               "line of the file at its start");
-    if (const auto untested = untested_mapped_files(request.notes()))
+    if (const auto untested = untested_mapped_files(recording.notes()))
         report.remarks.push_back(*untested);
     if (!report.clean() || !report.workload_end.empty()) return;
     remark_if(
@@ -465,17 +476,18 @@ Result<crash::Report> test_file(const RunRequest& request) {
     const MappedRecording recording(request.notes());
     if (const auto usable = check_recorded(request, ending, recording); !usable)
         return fail(usable.error());
-    const auto other_files = side_files.remark(request.notes().read(kPathNote).value_or(""));
-    const auto no_verdict = reason_for_no_verdict(request.notes());
+    const auto other_files = side_files.remark(recording.notes().last(Note::Kind::path));
+    const auto no_verdict = reason_for_no_verdict(recording.notes());
     bool blames_untraced_store = false;
     auto report = no_verdict ? report_without_verdict(*no_verdict)
                              : search(request, recording, blames_untraced_store);
     if (!report) return report;
-    if (const auto unseen = request.notes().read(kUnseenNote); unseen && !no_verdict) {
+    if (const std::string unseen = recording.notes().last(Note::Kind::unseen);
+        !unseen.empty() && !no_verdict) {
         if (report->clean())
-            report->remarks.push_back({*unseen, "", 1});
+            report->remarks.push_back({unseen, "", 1});
         else
-            report = report_without_verdict(*unseen);
+            report = report_without_verdict(unseen);
         blames_untraced_store = false;
         remove_violations(request);
     }
@@ -489,15 +501,15 @@ Result<crash::Report> test_file(const RunRequest& request) {
     if (report->workload_end.empty()) add_unnoticed_faults(recording, *report);
     if (other_files) report->remarks.push_back(*other_files);
     add_remarks(request, recording, left, blames_untraced_store, *report);
-    if (report->clean() && request.notes().read(kSecondNote))
+    if (report->clean() && recording.notes().has(Note::Kind::second))
         return fail(Errc::invalid_argument, "two programs of the workload map '" + request.file +
                                                 "', and only one was traced; test each in a "
                                                 "separate run");
     const auto has_image = [](const crash::Violation& one) { return !one.replay.empty(); };
     if (std::ranges::any_of(report->violations, has_image))
         if (const auto kept = before.keep_in(request.before_folder()); !kept)
-            say(kept.error().message + "; before a replay, restore '" + request.file +
-                "' to its state before this run");
+            request.say(kept.error().message + "; before a replay, restore '" + request.file +
+                        "' to its state before this run");
     return report;
 }
 

@@ -5,7 +5,6 @@
 
 #include <filesystem>
 #include <set>
-#include <sstream>
 
 #include "crashkit/crash/file_before.hpp"
 #include "os/file.hpp"
@@ -67,11 +66,10 @@ std::optional<crash::Remark> SideFiles::remark(const std::string& mapped) const 
         "directories)");
 }
 
-std::optional<crash::Remark> untested_mapped_files(const Notes& notes) {
-    const std::string tested = notes.read(kPathNote).value_or("");
-    std::istringstream list(notes.read(kMappedFilesNote).value_or(""));
+std::optional<crash::Remark> untested_mapped_files(const NoteList& notes) {
+    const std::string tested = notes.last(Note::Kind::path);
     std::set<std::string> others;
-    for (std::string path; std::getline(list, path, '\0');)
+    for (const std::string& path : notes.all(Note::Kind::mapped_file))
         if (const auto status = os::status_of(path);
             status && !os::is_same_file(status, os::status_of(tested)))
             others.insert(path);

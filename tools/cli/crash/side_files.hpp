@@ -19,7 +19,7 @@ namespace cinnabar::tool {
 std::optional<crash::Remark> remark_on(const std::set<std::string>& paths, const char* rule);
 
 // Names the other files that the workload has mapped for writing and has left behind, anywhere.
-std::optional<crash::Remark> untested_mapped_files(const Notes& notes);
+std::optional<crash::Remark> untested_mapped_files(const NoteList& notes);
 
 class SideFiles {
   public:

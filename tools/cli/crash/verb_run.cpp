@@ -12,6 +12,7 @@
 #include "crash_verbs.hpp"
 #include "crashkit/crash/file_before.hpp"
 #include "folder.hpp"
+#include "harness/progress.hpp"
 #include "harness/results_file.hpp"
 #include "interruption.hpp"
 #include "old_report.hpp"
@@ -21,7 +22,6 @@
 #include "results.hpp"
 #include "run_directory.hpp"
 #include "run_mapped.hpp"
-#include "run_workload.hpp"
 
 namespace cinnabar::tool {
 
@@ -128,6 +128,23 @@ Result<void> begin_junit(const RunRequest& verb) {
     return bench::write_results_file(path, unfinished.junit());
 }
 
+// The library is installed beside the others, or is in the build's own folder.
+std::string path_of_preload() {
+    std::error_code ignored;
+    const auto program = std::filesystem::read_symlink("/proc/self/exe", ignored).parent_path();
+    for (const char* place : {PRELOAD_INSTALLED, PRELOAD_BUILT})
+        if (const auto path = (program / place).lexically_normal();
+            std::filesystem::exists(path, ignored))
+            return path;
+    return program / PRELOAD_INSTALLED;
+}
+
+Progress new_progress() {
+    return [line = std::make_shared<bench::TerminalProgress>()](const std::string& text) {
+        line->by_now(text);
+    };
+}
+
 ExitCode crash_run(const RunRequest& verb) {
     const Interruption interruption;
     remove_old_report(verb);
@@ -191,11 +208,11 @@ constexpr const char* kMore =
     "  libpmem2, libpmem, msync, fsync or fdatasync. With the first two, each store is traced.\n"
     "  Otherwise any subset of the stores between two calls may survive: of 8-byte words once\n"
     "  the workload flushes with libpmem, and of sectors otherwise.\n"
-    "- It is dynamically linked, and ends by calling exit.\n"
+    "- It is dynamically linked.\n"
     "- Only one of its programs maps the file. A second one is an error.\n"
     "If CMD writes to the image and flushes it, it is crash-tested too.\n\n"
     "The workload is recorded until all of its processes have exited, and is then searched. If it\n"
-    "dies, calls _exit or times out, what it did until then is searched. A signal during the\n"
+    "dies or times out, what it did until then is searched. A signal during the\n"
     "search reports the results so far. Fixes are tried on the recording.\n\n"
     "Files:\n"
     "The file stays as the workload leaves it, so restore it before the next run. --replay "
@@ -390,6 +407,9 @@ void add_crash_run(CLI::App& program, Chosen& chosen) {
         for (std::string* path : {&verb->file, &verb->directory, &search.image_folder,
                                   &search.page_folder, &verb->replayed_file})
             if (!path->empty()) *path = std::filesystem::absolute(*path).string();
+        verb->preload = path_of_preload();
+        verb->say = [](const std::string& text) { say(text); };
+        verb->new_progress = new_progress;
         return crash_run(*verb);
     });
 }

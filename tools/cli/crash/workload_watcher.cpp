@@ -142,7 +142,7 @@ class WorkloadWatcher final : public traced::Observer {
         for (const traced::Death& death : ending.deaths) {
             if (death.is_fault())
                 observations_.add({.kind = Observation::Kind::fault, .bytes = death.text()});
-            if (death.signal == SIGSEGV) notes_.write(kSegmentationFaultNote);
+            if (death.signal == SIGSEGV) notes_.add({Note::Kind::segmentation_fault});
         }
     }
 
@@ -246,7 +246,7 @@ class WorkloadWatcher final : public traced::Observer {
         if (writer_ == 0) return;
         const auto header = RecordingHeader::of(recording_);
         if (header.events > 0 && events_at_step_.size() == 1)
-            tested_ = os::File::open_quietly(notes_.read(kPathNote).value_or(""));
+            tested_ = os::File::open_quietly(NoteList(notes_).last(Note::Kind::path));
         const auto step_to = [this](uint64_t events, bool is_sync) {
             if (events <= events_at_step_.back()) return;
             if (is_sync) steps_.syncs.emplace_back().time = traced::time_of(steps_.calls.size());

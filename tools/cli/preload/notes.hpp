@@ -1,8 +1,12 @@
 // What `cinnabar crash run --file` and the library that it preloads leave for each other.
 #pragma once
 
+#include <map>
 #include <optional>
 #include <string>
+#include <vector>
+
+#include "crashkit/crash/fields.hpp"
 #include "crashkit/explain/image_file.hpp"
 
 namespace cinnabar::tool {
@@ -21,30 +25,40 @@ inline constexpr const char* kOutputNote = "acknowledged";
 inline constexpr const char* kRecordingNote = "recording";
 // That program locks this one until it ends.
 inline constexpr const char* kLockNote = "mapped";
-// The path of the mapped file, and FileBefore's mark of its content at the first mapping.
-inline constexpr const char *kPathNote = "file.txt", *kBeganNote = "began.txt";
-// That program's environment, with a zero byte after each variable. It is removed once it is read.
-inline constexpr const char* kEnvironmentNote = "environment";
-// These exist if another program has mapped the file at the same time, if one has afterwards, and
-// if a child of the first has made it durable.
-inline constexpr const char* kTogetherNote = "together.txt";
-inline constexpr const char* kSecondNote = "second.txt";
-inline constexpr const char* kChildNote = "child.txt";
-// Why flushes or stores of the program may be missing from the recording.
-inline constexpr const char* kUnseenNote = "unseen.txt";
-// It exists if a system call has failed with EFAULT while stores were traced.
-inline constexpr const char* kFailedCallNote = "failed-call.txt";
-// These exist if stores were traced, and if a program with flushes has mapped the file unseen.
-inline constexpr const char* kGuardedNote = "guarded.txt";
-inline constexpr const char* kUnseenMappingNote = "unseen-mapping.txt";
-// These exist if the program has hardware transactions, and if it has made too many stores before
-// its first flush for all of them to be traced.
-inline constexpr const char* kTransactionsNote = "transactions.txt";
-inline constexpr const char* kEarlyStoresNote = "early-stores.txt";
-// It exists if a call of libpmem came between traced stores and the program's first flush.
-inline constexpr const char* kUnorderedNote = "unordered.txt";
-// The files that any process has mapped for writing, with a zero byte after each path.
-inline constexpr const char* kMappedFilesNote = "mapped-files";
+// Every process appends its Notes to this file.
+inline constexpr const char* kNoteFile = "notes";
+
+// What a process has to say beside the recording. It may not have one, or may have failed to write
+// it.
+struct Note {
+    enum class Kind : uint8_t {
+        // Of the program that is recorded.
+        path,         // That of the mapped file.
+        began_with,   // FileBefore's mark of the file's content at the first mapping.
+        environment,  // A zero byte follows each variable.
+        // Of its tracer of instructions.
+        guarded,         // Stores were traced.
+        unseen,          // Why flushes or stores may be missing from the recording.
+        unseen_mapping,  // A program with flushes has mapped the file by its own system call.
+        failed_call,     // A system call has failed with EFAULT while stores were traced.
+        transactions,    // The program has hardware transactions.
+        early_stores,    // There were too many stores before its first flush to trace them all.
+        unordered,       // A call of libpmem came between traced stores and its first flush.
+        // Of any process.
+        mapped_file,  // It has mapped this path for writing.
+        together,     // It has mapped the tested file at the same time as the recorded program.
+        second,       // It has done so afterwards.
+        child,        // It is a child of that program, and has made the file durable.
+        segmentation_fault,  // A process has died of SIGSEGV.
+    };
+
+    Kind kind = Kind::path;
+    std::string text = {};
+};
+
+void each_field(Note& value, auto& each) {
+    each(value.kind, value.text);
+}
 
 struct Notes {
     std::string prefix;  // A folder, a slash, and perhaps the start of a name.
@@ -63,6 +77,35 @@ struct Notes {
     void write(const char* name, const std::string& text = "") const {
         (void)explain::write_file(path_of(name), std::as_bytes(std::span(text)), 0666);
     }
+    // One write appends it, so the notes of two processes do not mix. Its last byte marks it as
+    // whole.
+    void add(const Note& note) const {
+        const std::string bytes = crash::packed(note, true);
+        const os::Descriptor file(
+            ::open(path_of(kNoteFile).c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600));
+        std::ignore = ::write(file.get(), bytes.data(), bytes.size());
+    }
+};
+
+// The notes that have been added so far.
+class NoteList {
+  public:
+    explicit NoteList(const Notes& notes) {
+        const std::string bytes = notes.read(kNoteFile).value_or("");
+        crash::FieldReader reader{bytes};
+        for (auto note = reader.next<Note>(); reader.next<bool>(); note = reader.next<Note>())
+            texts_[note.kind].push_back(std::move(note.text));
+    }
+
+    bool has(Note::Kind kind) const { return texts_.contains(kind); }
+    std::vector<std::string> all(Note::Kind kind) const {
+        return has(kind) ? texts_.at(kind) : std::vector<std::string>();
+    }
+    // It is empty if there is no such note.
+    std::string last(Note::Kind kind) const { return has(kind) ? texts_.at(kind).back() : ""; }
+
+  private:
+    std::map<Note::Kind, std::vector<std::string>> texts_;
 };
 
 }  // namespace cinnabar::tool

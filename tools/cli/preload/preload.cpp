@@ -8,9 +8,9 @@
 #include <algorithm>
 #include <atomic>
 #include <cerrno>
-#include <climits>
 #include <cstdio>
 #include <cstdlib>
+#include <filesystem>
 #include <string>
 #include <utility>
 
@@ -85,7 +85,7 @@ class Preloaded {
     void watch() {
         foreign_.set_sector_bytes(sector_bytes_);
         foreign_.listen({.claim = [this] { return claim(); },
-                         .on_child = [this] { notes_.write(kChildNote); },
+                         .on_child = [this] { notes_.add({Note::Kind::child}); },
                          .on_mapping = [this](int file) { note_mapped_file(file); }});
         crash::Foreign::watch(&foreign_);
     }
@@ -95,24 +95,22 @@ class Preloaded {
             ::open(notes_.path_of(kLockNote).c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
         if (lock >= 0 && ::flock(lock, LOCK_EX | LOCK_NB) != 0) {
             ::close(lock);
-            notes_.write(kTogetherNote);
+            notes_.add({Note::Kind::together});
             return false;
         }
         is_recording_ = recording_.create();
         if (!is_recording_)
-            errno == EEXIST ? notes_.write(kSecondNote) : give_up(recording_.path());
+            errno == EEXIST ? notes_.add({Note::Kind::second}) : give_up(recording_.path());
         return is_recording_;
     }
 
     void record(const Event& event) {
         if (!is_recording_) return;
         if (event.kind == Event::Kind::attach) {
-            notes_.write(kPathNote, foreign_.mapped_path());
-            notes_.write(kBeganNote, foreign_.began_with());
+            notes_.add({Note::Kind::path, foreign_.mapped_path()});
+            notes_.add({Note::Kind::began_with, foreign_.began_with()});
             has_output_ = output_.get() >= 0 || errno != ENOENT;
-            if (has_output_)
-                (void)explain::write_file(notes_.path_of(kEnvironmentNote),
-                                          std::as_bytes(std::span(environment_)));
+            if (has_output_) notes_.add({Note::Kind::environment, environment_});
         }
         if (has_output_ && event.kind > Event::Kind::content && event.kind < Event::Kind::problem)
             if (std::string bytes = new_output(); !bytes.empty())
@@ -139,16 +137,11 @@ class Preloaded {
         return added;
     }
 
-    // It allocates nothing, because the caller may be the program's allocator.
     void note_mapped_file(int file) const {
-        std::array<char, 48> link = {};
-        std::array<char, PATH_MAX> path = {};
-        std::snprintf(link.data(), link.size(), "/proc/thread-self/fd/%d", file);
-        const ssize_t length = ::readlink(link.data(), path.data(), path.size() - 1);
-        const os::Descriptor note(
-            ::open(mapped_files_.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600));
-        if (length > 0)
-            std::ignore = ::write(note.get(), path.data(), static_cast<size_t>(length) + 1);
+        std::error_code error;
+        const auto path =
+            std::filesystem::read_symlink("/proc/thread-self/fd/" + std::to_string(file), error);
+        if (!error) notes_.add({Note::Kind::mapped_file, path});
     }
 
     void append(const Event& event) {
@@ -165,7 +158,6 @@ class Preloaded {
     const Notes notes_{setting(kNotesVariable)};
     const uint64_t sector_bytes_ = std::strtoull(setting(kSectorVariable).c_str(), nullptr, 10);
     const std::string environment_ = whole_environment();
-    const std::string mapped_files_ = notes_.path_of(kMappedFilesNote);
     RecordingWriter recording_{notes_.path_of(kRecordingNote)};
     KeptFile output_{notes_.path_of(kOutputNote), O_RDONLY};
     bool has_output_ = false;  // A recovery command has no such file.

@@ -56,8 +56,8 @@ void InstructionTracer::guard() {
     if (!breakpoints_.has_flushes() || foreign == nullptr || foreign->has_given_up()) return;
     catch_faults();
     is_guarding_ = true;
-    if (!std::exchange(has_guarded_, true)) notes_.write(kGuardedNote);
-    if (breakpoints_.has_transactions()) notes_.write(kTransactionsNote);
+    if (!std::exchange(has_guarded_, true)) notes_.add({Note::Kind::guarded});
+    if (breakpoints_.has_transactions()) notes_.add({Note::Kind::transactions});
     breakpoints_.disable(Effect::non_temporal);
     if (!mappings_.guard([&](const auto& mapping) { return foreign->concerns(mapping); }))
         doubt("stores were not traced, because the file could not be mapped a second time");
@@ -78,14 +78,15 @@ void InstructionTracer::after_unguarded_stores(const std::string& place) {
 }
 
 void InstructionTracer::doubt(const std::string& reason) {
-    if (!reason.empty() && !std::exchange(has_doubt_, true)) notes_.write(kUnseenNote, reason);
+    if (!reason.empty() && !std::exchange(has_doubt_, true))
+        notes_.add({Note::Kind::unseen, reason});
 }
 
 // A system call that writes to a guarded mapping fails. Not all of them can be replaced, such as
 // the reads within stdio, but their error remains in errno until the thread's next traced step.
 void InstructionTracer::look_for_failed_call() {
     if (errno == EFAULT && has_guarded_ && !std::exchange(has_failed_call_, true))
-        notes_.write(kFailedCallNote);
+        notes_.add({Note::Kind::failed_call});
 }
 
 void InstructionTracer::after_mapping(void* at, size_t length, bool is_candidate) {
@@ -131,7 +132,8 @@ void InstructionTracer::before_call(const crash::Call& call, const std::string& 
     is_on_disk_ = is_on_disk_.value_or(true) && call.is_sync();
     const bool has_missed_mapping = !is_file_mapped_.exchange(true);
     breakpoints_.scan_new_objects();
-    if (has_missed_mapping && breakpoints_.has_cached_flushes()) notes_.write(kUnseenMappingNote);
+    if (has_missed_mapping && breakpoints_.has_cached_flushes())
+        notes_.add({Note::Kind::unseen_mapping});
     if (is_on_disk_ != true) doubt(breakpoints_.doubt());
     if (!held_.empty()) has_call_dropped_stores_ = true;
     held_.clear();
@@ -212,8 +214,8 @@ std::optional<uint64_t> InstructionTracer::record_all_from(AddressRange range,
         doubt(breakpoints_.doubt());
         recorder_->tear_by(sizeof(uint64_t));
         recorder_->trust_tracer();
-        if (!held_.record(*recorder_, file_, place)) notes_.write(kEarlyStoresNote);
-        if (has_call_dropped_stores_) notes_.write(kUnorderedNote);
+        if (!held_.record(*recorder_, file_, place)) notes_.add({Note::Kind::early_stores});
+        if (has_call_dropped_stores_) notes_.add({Note::Kind::unordered});
         mappings_.release_all_but(file_);
     }
     return offset_of(range.pointer(), range.size());
