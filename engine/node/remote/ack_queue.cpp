@@ -16,11 +16,20 @@ bool may_leave(Lsn after, Lsn durable) {
 }  // namespace
 
 void AckQueue::add(NodeId to, const commit::Message& message, Lsn after) {
+    const std::lock_guard lock(mutex_);
+    first_after_ = std::min(first_after_.load(), after);
+    queue(to, message, after);
+}
+
+void AckQueue::add_unhurried(NodeId to, const commit::Message& message) {
+    const std::lock_guard lock(mutex_);
+    queue(to, message, Lsn{});
+}
+
+void AckQueue::queue(NodeId to, const commit::Message& message, Lsn after) {
     CNB_CHECK(std::holds_alternative<commit::Acknowledged>(message), {"type", message.index()});
-    std::lock_guard lock(mutex_);
     if (pending_.empty()) due_ = executor_.now() + kDelay;
     pending_.push_back({after, to, std::get<commit::Acknowledged>(message)});
-    first_after_ = std::min(first_after_.load(), after);
     if (std::exchange(is_flush_scheduled_, true)) return;
     executor_.run_at(due_, [this] { on_timer(); });
 }
@@ -59,7 +68,10 @@ void AckQueue::flush() {
         std::lock_guard lock(mutex_);
         // An acknowledgement that is added during the force schedules another flush.
         is_flush_scheduled_ = false;
-        for (const Pending& ack : pending_) last = std::max(last, ack.after);
+        for (const Pending& ack : pending_) {
+            last = std::max(last, ack.after);
+            first_after_ = std::min(first_after_.load(), ack.after);
+        }
     }
     if (last.value == 0 || log_.force(last)) send_durable();
     const std::lock_guard another_thread_has_sent_its_own(sending_);

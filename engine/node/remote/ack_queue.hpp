@@ -31,6 +31,9 @@ class AckQueue {
 
     // Queues an acknowledgement until the record at `after` is durable. LSN 0 waits for no record.
     void add(NodeId to, const commit::Message& message, Lsn after);
+    // Queues one that needs no record, and that no limit waits for. It leaves with others, or after
+    // kDelay, because a write of its own would delay the next commit of a lone client.
+    void add_unhurried(NodeId to, const commit::Message& message);
 
     // --- These send, so the caller must not hold the node's mutex. ---
 
@@ -47,6 +50,7 @@ class AckQueue {
         commit::Acknowledged message;
     };
 
+    void queue(NodeId to, const commit::Message& message, Lsn after);  // It needs the mutex.
     void on_timer();
 
     Executor& executor_;
@@ -57,7 +61,7 @@ class AckQueue {
     std::vector<Pending> ready_;  // That thread is sending these.
     SpinningMutex mutex_;
     std::vector<Pending> pending_;
-    std::atomic<Lsn> first_after_ = kNone;  // The lowest in `pending_`. It spares others the mutex.
+    std::atomic<Lsn> first_after_ = kNone;  // The lowest of add(). It spares others the mutex.
     Executor::Clock::time_point due_;       // A force that releases some of them puts it off.
     bool is_flush_scheduled_ = false;
 };

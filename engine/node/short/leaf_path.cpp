@@ -282,8 +282,11 @@ void LeafPath::apply_commit(Branch& branch, Services called) const {
     }
     const Lsn record = branch.path.commit_record.value_or(Lsn{});
     const commit::Message ack = commit::Acknowledged{tid};
-    to_.acks.add(tid.birth.node, ack,
-                 commit::mutant(commit::Mutant::short_ack_early) ? Lsn{} : record);  // Rule 3.
+    if (!branch.path.commit_record && branch.has_only_readers())
+        to_.acks.add_unhurried(tid.birth.node, ack);
+    else  // Rule 3.
+        to_.acks.add(tid.birth.node, ack,
+                     commit::mutant(commit::Mutant::short_ack_early) ? Lsn{} : record);
     to_.stats.of(tid).count_sent(ack);
     to_.stats.of(tid).count_outcome(Outcome::committed);
     to_.table.machine().of(tid).note_commit(tid, record);
