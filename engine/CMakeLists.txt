@@ -14,7 +14,8 @@ endfunction()
 
 # These are not part of cinnabar::cinnabar. The first three link further libraries, and programs do
 # not ship the simulator and what is built on it. They are always static.
-set(apart backup ipc metrics sim cluster explain crash crash_directory trials)
+set(apart backup ipc metrics sim cluster explain crash_search crash crash_trace crash_directory
+    crash_command trials)
 
 # cinnabar_room(NAME SOURCES file ... [USES room ...] [LIBRARIES target ...])
 # USES and LIBRARIES say what this room takes of what the table allows it; more is an error.

@@ -28,6 +28,7 @@ function(add_header_test NAME FOLDER INCLUDE_PREFIX)
 
     file(GLOB_RECURSE headers CONFIGURE_DEPENDS RELATIVE ${engine}/${FOLDER}
          ${engine}/${FOLDER}/*.hpp)
+    list(FILTER headers EXCLUDE REGEX "^preload/")    # That is a room of its own.
     set(sources)
     foreach(header IN LISTS headers)
         set(source ${CMAKE_CURRENT_BINARY_DIR}/alone/${NAME}/${header}.cpp)

@@ -37,7 +37,7 @@ EXCEPTIONS = (
     ("bindings/c/node.cpp", "node/operator/metric_families.hpp", "only C has metrics as text"),
     ("bindings/c/locking_calls.hpp", "node/manager.hpp", "it posts a completion to the node"),
     ("bindings/python/native/rpc.cpp", "locks/blocked_workers.hpp", "it sees Python's queues"),
-    ("tools/cli/cinnabar/folder_copy.hpp", "services/files/inode.hpp", "it copies metadata"),
+    ("tools/cli/atomic/folder_copy.hpp", "services/files/inode.hpp", "it copies metadata"),
     ("tools/cli/cinnabar/output.cpp", "pool/pmemobj/probe.hpp", "it warns of volatile memory"),
     ("tools/cli/cinnabar/raft_output.cpp", "raft/items.hpp", "`dump` decodes Raft's records"),
     ("tools/cli/cinnabar/verb_create.cpp", "pool/", "it reads the size of a DAX device"),
@@ -48,7 +48,6 @@ EXCEPTIONS = (
     ("tools/cli/node/verb_txn.cpp", "ipc/", "operators' calls have no public client"),
     ("tools/cli/node/verb_txn.cpp", "node/opening.hpp", "it opens a node without its services"),
     ("tools/cli/node/verb_txn.cpp", "pool/file/pool_lock.hpp", "it reports a held pool"),
-    ("tools/cli/preload/", "format/layout.hpp", "the tracer needs the size of a page"),
     ("tools/cli/simulate/", "commit/mutant.hpp", "`--break` names a mutant"),
 )
 INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]', re.MULTILINE)
@@ -70,17 +69,21 @@ def without_comments(text):
     return COMMENT_OR_STRING.sub(blank, text)
 
 
-def check_room(engine, room, below, external):
+def room_of(path, rooms):
+    """The innermost room that contains a path, which is relative to the engine."""
+    return max((room for room in rooms if path.startswith(room + "/")), key=len,
+               default=path.rpartition("/")[0])
+
+
+def check_room(engine, room, below, external, rooms):
     for path in sorted((engine / room).rglob("*.[ch]pp")):
+        if room_of(str(path.relative_to(engine)), rooms) != room:
+            continue
         text = without_comments(path.read_text())
         for match in INCLUDE.finditer(text):
             quoted, name = match.group(1) == '"', match.group(2)
-            folder = name.rpartition("/")[0]
+            folder = room_of(name, rooms)
             problem = None
-            if folder.startswith(("services/", "ipc/", "pool/", "log/", "node/")):  # Sub-folders.
-                folder = folder.partition("/")[0]
-            if folder.startswith("crashkit/directory/"):
-                folder = "crashkit/directory"
             if quoted and (not folder or folder not in (room, *below, "cinnabar")):
                 problem = f'"{name}" is not of this room, a room below, or public'
             if WITH_GRPC.match(name) and not WITH_GRPC.match(str(path.relative_to(engine))):
@@ -136,7 +139,8 @@ def main():
     rooms = [word.split("=") for word in sys.argv[2:]]
     problems = [*check_public(engine), *check_users(engine)]
     for room, below, external in rooms:
-        problems += check_room(engine, room, below.split(","), external.split(","))
+        problems += check_room(engine, room, below.split(","), external.split(","),
+                               [one[0] for one in rooms])
     named = [engine / room for room, _, _ in rooms] + [engine / "include"]
     for path in sorted(engine.rglob("*.[ch]pp")):
         if not any(folder in path.parents for folder in named):

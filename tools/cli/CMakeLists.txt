@@ -1,10 +1,9 @@
-# The command line: `cinnabar`, the programs to which it hands some verbs, and the library that
-# `cinnabar crash run` preloads into a workload.
+# The command line: `cinnabar`, and the programs to which it hands some verbs.
 if(CINNABAR_SANITIZE)    # Instrumented code is very slow to optimise.
     add_compile_options(-O0 -U_FORTIFY_SOURCE)
 endif()
+add_subdirectory(atomic)
 add_subdirectory(cinnabar)
-add_subdirectory(preload)
 add_subdirectory(crash)
 add_subdirectory(simulate)
 if(TARGET cinnabar_rpc AND SERVE_FOUND)

@@ -5,9 +5,9 @@ include(CMakePackageConfigHelpers)
 
 set(folder ${CMAKE_INSTALL_LIBDIR}/cmake/cinnabar)
 get_property(rooms GLOBAL PROPERTY CINNABAR_ROOMS)
-list(REMOVE_ITEM rooms cluster trials)    # of use to this project's own programs alone
+list(REMOVE_ITEM rooms cluster crash_command trials)    # of use to this project's own programs alone
 # These are below, for those who have their libraries.
-list(REMOVE_ITEM rooms backup ipc metrics crash_directory)
+list(REMOVE_ITEM rooms backup ipc metrics crash_trace crash_directory)
 list(TRANSFORM rooms PREPEND cinnabar_ OUTPUT_VARIABLE libraries)
 
 install(DIRECTORY ${cinnabar_SOURCE_DIR}/engine/include/cinnabar
@@ -53,7 +53,7 @@ set(libraries ${rooms})
 list(REVERSE libraries)
 list(TRANSFORM libraries PREPEND -lcinnabar_)
 set(kit ${libraries})
-list(FILTER kit INCLUDE REGEX "_(sim|explain|crash)$")
+list(FILTER kit INCLUDE REGEX "_(sim|explain|crash_search|crash)$")
 list(REMOVE_ITEM libraries ${kit})
 
 set(below libpmemobj libpmem)
@@ -100,12 +100,12 @@ if(TARGET cinnabar_metrics)
                 REQUIRES cinnabar = ${PROJECT_VERSION} prometheus-cpp-pull LIBS -lcinnabar_metrics)
 endif()
 if(TARGET cinnabar_crash_directory)
-    install(TARGETS cinnabar_crash_directory EXPORT cinnabar-crash-directory
+    install(TARGETS cinnabar_crash_directory cinnabar_crash_trace EXPORT cinnabar-crash-directory
             ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR})
     install(EXPORT cinnabar-crash-directory NAMESPACE cinnabar:: DESTINATION ${folder})
     cinnabar_pc(cinnabar-crash-directory DESCRIPTION "Crash tests of programs that write files"
                 REQUIRES cinnabar-crash = ${PROJECT_VERSION} libseccomp
-                LIBS -lcinnabar_crash_directory)
+                LIBS -lcinnabar_crash_directory -lcinnabar_crash_trace)
 endif()
 if(TARGET cinnabar_crash_hooks)
     # What the compiler links by default is named, behind all that takes of it, since among that

@@ -4,7 +4,7 @@
 #
 #   cinnabar_may_use(ROOM rooms... [EXTERNAL targets...] [FOLDER path])
 #
-# FOLDER is relative to engine/ and defaults to the name.
+# FOLDER is relative to engine/ and defaults to the name. It may lie within another room's.
 # A room may also use whatever the rooms it names may use, but not their external libraries.
 set_property(GLOBAL PROPERTY CINNABAR_TABLE "")
 
@@ -44,6 +44,11 @@ cinnabar_may_use(metrics node raft EXTERNAL PkgConfig::PROMETHEUS)
 cinnabar_may_use(sim log EXTERNAL Threads::Threads FOLDER crashkit/sim)
 cinnabar_may_use(cluster sim node FOLDER verify/commit)
 cinnabar_may_use(explain sim FOLDER crashkit/explain)
-cinnabar_may_use(crash explain EXTERNAL PkgConfig::PMEM FOLDER crashkit/crash)
-cinnabar_may_use(crash_directory crash EXTERNAL PkgConfig::SECCOMP FOLDER crashkit/directory)
+cinnabar_may_use(crash_search explain FOLDER crashkit/search)
+cinnabar_may_use(crash crash_search EXTERNAL PkgConfig::PMEM FOLDER crashkit/mapped)
+cinnabar_may_use(preload crash EXTERNAL PkgConfig::PMEM PkgConfig::PMEMOBJ
+                 FOLDER crashkit/mapped/preload)
+cinnabar_may_use(crash_trace crash_search EXTERNAL PkgConfig::SECCOMP FOLDER crashkit/trace)
+cinnabar_may_use(crash_directory crash_trace FOLDER crashkit/directory)
+cinnabar_may_use(crash_command crash crash_directory FOLDER crashkit/command)
 cinnabar_may_use(trials explain FOLDER verify/log)

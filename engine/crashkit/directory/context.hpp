@@ -7,8 +7,8 @@
 
 #include "cinnabar/crash_directory.hpp"
 #include "crashkit/directory/model/recording.hpp"
-#include "crashkit/directory/record/tracer.hpp"
 #include "crashkit/directory/search/accepted.hpp"
+#include "crashkit/trace/tracer.hpp"
 
 namespace cinnabar::crash::directory {
 

@@ -15,13 +15,13 @@
 #include <filesystem>
 #include <memory>
 
-#include "crashkit/crash/fields.hpp"
-#include "crashkit/directory/failures.hpp"
-#include "crashkit/directory/paths.hpp"
 #include "crashkit/directory/recover/directory_image.hpp"
 #include "crashkit/directory/run.hpp"
 #include "crashkit/directory/search/examination.hpp"
 #include "crashkit/explain/image_file.hpp"
+#include "crashkit/search/fields.hpp"
+#include "crashkit/trace/failures.hpp"
+#include "crashkit/trace/paths.hpp"
 #include "os/file.hpp"
 
 namespace cinnabar::crash {

@@ -7,10 +7,10 @@
 #include <new>
 
 #include "cinnabar/crash_directory.hpp"
-#include "crashkit/crash/thrown_by.hpp"
-#include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/subject.hpp"
 #include "crashkit/explain/text.hpp"
+#include "crashkit/search/thrown_by.hpp"
+#include "crashkit/trace/failures.hpp"
 
 namespace cinnabar::crash {
 
@@ -48,7 +48,7 @@ class FunctionSubject final : public directory::Subject {
 
     int work(std::string_view printed, int output) override {
         const auto send = [output](char meaning, const std::string& text) {
-            directory::write_all(output, meaning + printable(text, "\\") + "\n");
+            write_all(output, meaning + printable(text, "\\") + "\n");
         };
         History history = history_of(printed);
         history.begun_ = [&](size_t operation, const std::string& what) {
@@ -72,15 +72,14 @@ class FunctionSubject final : public directory::Subject {
                 said = kOutOfMemory;
             }
         });
-        directory::write_all(output, thrown ? kRecoveryThrew + *thrown : said);
+        write_all(output, thrown ? kRecoveryThrew + *thrown : said);
         return 0;
     }
 
     bool recovery_reads_output() const override { return false; }
 
-    Verdict judge(directory::Ending ending, const std::string& said,
-                  std::string_view printed) override {
-        if (ending.kind == directory::Ending::Kind::signalled)
+    Verdict judge(Ending ending, const std::string& said, std::string_view printed) override {
+        if (ending.kind == Ending::Kind::signalled)
             return {ViolationKind::crashed, std::string("recovery died: ") +
                                                 ::strsignal(ending.number) + " (signal " +
                                                 std::to_string(ending.number) + ")"};

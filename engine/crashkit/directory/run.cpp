@@ -7,14 +7,14 @@
 #include <cstring>
 #include <filesystem>
 
-#include "crashkit/crash/reply_remarks.hpp"
-#include "crashkit/directory/failures.hpp"
-#include "crashkit/directory/paths.hpp"
 #include "crashkit/directory/search/endings.hpp"
 #include "crashkit/directory/search/recovery_crashes.hpp"
 #include "crashkit/directory/search/reruns.hpp"
 #include "crashkit/explain/explain.hpp"
 #include "crashkit/explain/violation.hpp"
+#include "crashkit/search/reply_remarks.hpp"
+#include "crashkit/trace/failures.hpp"
+#include "crashkit/trace/paths.hpp"
 
 namespace cinnabar::crash::directory {
 

@@ -7,9 +7,9 @@
 #include <string_view>
 
 #include "cinnabar/crash_directory.hpp"
-#include "crashkit/crash/findings.hpp"
-#include "crashkit/directory/record/tracer.hpp"
+#include "crashkit/search/findings.hpp"
 #include "crashkit/sim/trace.hpp"
+#include "crashkit/trace/tracer.hpp"
 
 namespace cinnabar::crash::directory {
 

@@ -23,7 +23,7 @@
 #include <thread>
 
 #include "crashkit/crash/folder.hpp"
-#include "crashkit/crash/foreign.hpp"
+#include "crashkit/mapped/record/foreign.hpp"
 
 namespace kit_test {
 namespace {

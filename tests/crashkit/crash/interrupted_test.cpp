@@ -3,9 +3,9 @@
 
 #include <new>
 
-#include "crashkit/crash/mapped_model.hpp"
 #include "crashkit/crash/notebook.hpp"
-#include "crashkit/crash/run.hpp"
+#include "crashkit/mapped/model/mapped_model.hpp"
+#include "crashkit/mapped/run.hpp"
 
 namespace kit_test {
 namespace {

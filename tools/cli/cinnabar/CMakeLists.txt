@@ -1,14 +1,13 @@
 # The command-line program. Everything but main is a library, so that tests can reach it.
 
 add_library(cinnabar_tool STATIC
-    beside.cpp exit_code.cpp gaps.cpp interruption.cpp names.cpp output.cpp pool_options.cpp
-    record_input.cpp record_output.cpp usage.cpp user_text.cpp values.cpp verb_accept_shutdown.cpp
-    verb_append.cpp verb_archive.cpp verb_check.cpp verb_copy.cpp verb_create.cpp verb_dump.cpp
-    verb_grow.cpp verb_import.cpp verb_info.cpp verb_mirror.cpp verb_release.cpp verb_service.cpp
-    verb_stream.cpp verb_truncate.cpp verb_atomic.cpp private_view.cpp view_changes.cpp
-    folder_copy.cpp leftover_processes.cpp view_limits.cpp verb_export.cpp upper_layer.cpp
-    view_choice.cpp jobs.cpp archive_state.cpp times.cpp verb_backup.cpp raft_output.cpp
-    program.cpp results.cpp verb_bench.cpp help.cpp suggestion.cpp)
+    archive_state.cpp beside.cpp exit_code.cpp gaps.cpp help.cpp jobs.cpp names.cpp output.cpp
+    pool_options.cpp program.cpp raft_output.cpp record_input.cpp record_output.cpp results.cpp
+    suggestion.cpp times.cpp usage.cpp user_text.cpp values.cpp verb_accept_shutdown.cpp
+    verb_append.cpp verb_archive.cpp verb_atomic.cpp verb_backup.cpp verb_bench.cpp verb_check.cpp
+    verb_copy.cpp verb_create.cpp verb_dump.cpp verb_export.cpp verb_grow.cpp verb_import.cpp
+    verb_info.cpp verb_mirror.cpp verb_release.cpp verb_service.cpp verb_stream.cpp
+    verb_truncate.cpp)
 # It parses and prints, and the libraries do the work. So it compiles in two thirds of the time.
 if(NOT CINNABAR_SANITIZE)
     target_compile_options(cinnabar_tool PRIVATE $<$<CONFIG:Release,RelWithDebInfo>:-O1>)
@@ -22,7 +21,7 @@ target_compile_definitions(cinnabar_tool PUBLIC CINNABAR_TOOL_VERSION="${PROJECT
 target_link_libraries(cinnabar_tool
     PUBLIC cinnabar::cinnabar cinnabar::backup CLI11::CLI11 nlohmann_json::nlohmann_json
            cinnabar_bench_force
-    PRIVATE cinnabar_byte_log cinnabar_wal_pool cinnabar_flags PkgConfig::TBB
+    PRIVATE cinnabar_atomic cinnabar_byte_log cinnabar_wal_pool cinnabar_flags PkgConfig::TBB
             cinnabar_bench_memory cinnabar_bench_compare)
 
 add_executable(cinnabar_program main.cpp)

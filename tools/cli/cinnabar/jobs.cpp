@@ -108,7 +108,7 @@ void Pipelines::run(const BulkJob& job) {
     size_t next = 0;
     std::atomic<bool> goes_on = true;
     const auto number = [&](tbb::flow_control& flow) {
-        if (next == job.items || !goes_on || Interruption::has_come()) flow.stop();
+        if (next == job.items || !goes_on || os::Interruption::has_come()) flow.stop();
         return next++;
     };
     const auto prepare = [&](size_t item) {

@@ -5,7 +5,7 @@
 #include <optional>
 
 #include "cinnabar/bulk.hpp"
-#include "interruption.hpp"
+#include "os/interruption.hpp"
 
 namespace cinnabar::tool {
 
@@ -33,7 +33,7 @@ class Pipelines {
 
     const uint32_t jobs_;
     const Signals signals_;
-    std::optional<Interruption> interruption_;
+    std::optional<os::Interruption> interruption_;
 };
 
 }  // namespace cinnabar::tool

@@ -11,12 +11,12 @@
 #include <cstring>
 #include <memory>
 
+#include "atomic/view_changes.hpp"
+#include "atomic/view_limits.hpp"
 #include "base/escape.hpp"
-#include "interruption.hpp"
+#include "os/interruption.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
-#include "view_changes.hpp"
-#include "view_limits.hpp"
 
 namespace cinnabar::tool {
 
@@ -122,7 +122,7 @@ struct Atomic {
                                   {},
                                   {}},
                             json);
-        const Interruption interruption;
+        const os::Interruption interruption;
         std::signal(SIGCHLD, SIG_DFL);  // If it is ignored, the command's status is lost.
         Json out = document();
         Result<void> done;
@@ -145,7 +145,7 @@ struct Atomic {
         out["committed"] = false;
         if (opened.was_interrupted())
             say("an earlier run was interrupted; the folder now has all of its changes or none");
-        PrivateView view(real);
+        PrivateView view(real, [](const std::string& message) { say(message); });
         if (recover) return {};
 
         const auto start = mark_file_times();
@@ -163,7 +163,7 @@ struct Atomic {
                               some_of(changed));
         }
         if (!ran) return fail(ran.error());
-        if (*ran != 0 || Interruption::has_come()) return refuse(*ran, out);
+        if (*ran != 0 || os::Interruption::has_come()) return refuse(*ran, out);
 
         Transaction transaction = opened.node().begin();
         const auto changes = transfer_changes(view, start, opened.files(), transaction.tid());
@@ -173,7 +173,7 @@ struct Atomic {
             if (dry_run && !json) put_line(change.what + (" " + inert(change.path)));
         }
         if (dry_run) return {};
-        if (Interruption::has_come()) return refuse(0, out);
+        if (os::Interruption::has_come()) return refuse(0, out);
         if (auto done = transaction.commit(); !done) return done;
         out["committed"] = true;
         if (auto done = opened.files().finish_commits(); !done)
@@ -184,7 +184,7 @@ struct Atomic {
 
     static tl::unexpected<Error> refuse(int status, Json& out,
                                         const std::string& effect = "nothing was committed") {
-        std::string why = Interruption::has_come() ? Interruption::text() : "";
+        std::string why = os::Interruption::has_come() ? os::Interruption::text() : "";
         if (WIFSIGNALED(status))
             why = std::string("the command was killed (") + ::strsignal(WTERMSIG(status)) + ")";
         else if (status != 0)

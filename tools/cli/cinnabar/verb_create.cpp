@@ -4,8 +4,8 @@
 #include <memory>
 
 #include "cinnabar/mirror.hpp"
-#include "interruption.hpp"
 #include "option_checks.hpp"
+#include "os/interruption.hpp"
 #include "output.hpp"
 #include "pool/file/device.hpp"
 #include "pool/pool.hpp"
@@ -47,7 +47,7 @@ struct Create {
     // bound to the pool that first used it.
     Result<Stored> set_mirror_and_archive() const {
         if (mirror.empty() && archive.empty()) return Stored{};
-        const Interruption interruption;  // A signal must not leave a pool without either.
+        const os::Interruption interruption;  // A signal must not leave a pool without either.
         const auto mirrored = mirror.empty() ? Result<void>() : set_mirror(path, mirror);
         auto stored = mirrored.and_then([&] { return set_archive(); });
         if (!stored) remove_pool();

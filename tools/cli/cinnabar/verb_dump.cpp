@@ -5,9 +5,9 @@
 #include <memory>
 #include <optional>
 
-#include "interruption.hpp"
 #include "names.hpp"
 #include "option_checks.hpp"
+#include "os/interruption.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
 #include "record_output.hpp"
@@ -81,7 +81,7 @@ class Dumper {
 
     // Writes the records, also those after gaps and truncations.
     Result<void> run() {
-        while (records_ < verb_.count && !has_output_failed() && !Interruption::has_come()) {
+        while (records_ < verb_.count && !has_output_failed() && !os::Interruption::has_come()) {
             const auto record = read();
             if (!record) {
                 if (!survive(record.error())) return fail(record.error());
@@ -167,7 +167,7 @@ class Dumper {
         using Clock = std::chrono::steady_clock;
         constexpr Clock::duration kSlice = std::chrono::milliseconds(50);
         const auto until = Clock::now() + std::chrono::seconds(verb_.timeout_s);
-        while (flush_output() && !is_output_closed() && !Interruption::has_come()) {
+        while (flush_output() && !is_output_closed() && !os::Interruption::has_come()) {
             const Clock::duration left = until - Clock::now();
             if (left <= Clock::duration::zero()) break;
             if (auto ready = reader_.wait(std::min(left, kSlice)); !ready || *ready) return ready;
@@ -188,7 +188,7 @@ class Dumper {
 // A signal ends the program after a whole record, and a closed pipe is the normal end.
 Result<void> follow(Dumper& dumper) {
     std::signal(SIGPIPE, SIG_IGN);
-    const Interruption interruption;
+    const os::Interruption interruption;
     auto done = dumper.run();
     (void)flush_output();
     return done;

@@ -3,7 +3,7 @@
 #include <optional>
 #include <utility>
 
-#include "interruption.hpp"
+#include "os/interruption.hpp"
 
 namespace cinnabar::tool {
 
@@ -14,7 +14,7 @@ using trials::CampaignRun;
 constexpr size_t kExplainedMax = 10;  // some seconds each
 
 bool goes_on(size_t, std::span<const trials::Outcome>) {
-    return !Interruption::has_come();
+    return !os::Interruption::has_come();
 }
 
 // A mutant that is a violation is explained as `--break` runs it, which has more images. None where

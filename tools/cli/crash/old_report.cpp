@@ -12,6 +12,8 @@ namespace cinnabar::tool {
 
 namespace {
 
+namespace command = crash::command;
+
 // Every report begins with its schema, followed by the size of what was tested.
 bool begins_like_a_report(const std::filesystem::path& path) {
     const std::string empty = crash::Report().json();
@@ -32,7 +34,7 @@ bool is_inherited(const std::filesystem::path& path) {
 
 }  // namespace
 
-void remove_old_report(const RunRequest& request) {
+void remove_old_report(const command::RunRequest& request) {
     if (request.json_file.empty() || request.json_file == "-" || !request.replay.empty()) return;
     std::error_code error;
     // A link is the user's and stays. The new report is written through it.

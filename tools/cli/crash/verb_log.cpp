@@ -11,8 +11,8 @@
 #include "folder.hpp"
 #include "harness/progress.hpp"
 #include "harness/table.hpp"
-#include "interruption.hpp"
 #include "option_checks.hpp"
+#include "os/interruption.hpp"
 #include "pool_options.hpp"
 #include "results.hpp"
 #include "verify/log/replayed.hpp"
@@ -53,7 +53,7 @@ std::string scenario_lines() {
 trials::LookAtOutcomes progress_on(bench::TerminalProgress& progress) {
     return [&progress, next = std::chrono::steady_clock::now()](
                size_t ended, std::span<const trials::Outcome> outcomes) mutable {
-        if (Interruption::has_come()) return false;
+        if (os::Interruption::has_come()) return false;
         const auto now = std::chrono::steady_clock::now();
         if (now < next) return true;
         next = now + std::chrono::milliseconds(200);
@@ -110,7 +110,7 @@ CampaignReport run(const LogVerb& verb, trials::CampaignOptions options) {
         report.runs = trials::run_campaign(options);
     }
     explain(report, {.pages = verb.page_folder, .images = verb.image_folder});
-    if (Interruption::has_come()) report.interruption = Interruption::text();
+    if (os::Interruption::has_come()) report.interruption = os::Interruption::text();
     report.seconds =
         std::chrono::duration<double>(std::chrono::steady_clock::now() - begin).count();
     return report;
@@ -155,7 +155,7 @@ ExitCode crash_log(const LogVerb& verb) {
     if (verb.replay) return deliver_replayed(verb, options);
     explain::remove_violations(verb.page_folder, ".html");
     explain::remove_violations(verb.image_folder, ".image");
-    const Interruption interruption;
+    const os::Interruption interruption;
     return deliver(verb, run(verb, options));
 }
 

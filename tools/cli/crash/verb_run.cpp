@@ -10,24 +10,26 @@
 
 #include "base/escape.hpp"
 #include "crash_verbs.hpp"
-#include "crashkit/crash/file_before.hpp"
+#include "crashkit/command/mapped/run_mapped.hpp"
+#include "crashkit/command/run_directory.hpp"
+#include "crashkit/mapped/record/file_before.hpp"
 #include "folder.hpp"
 #include "harness/progress.hpp"
 #include "harness/results_file.hpp"
-#include "interruption.hpp"
 #include "old_report.hpp"
 #include "option_checks.hpp"
+#include "os/interruption.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
 #include "results.hpp"
-#include "run_directory.hpp"
-#include "run_mapped.hpp"
 
 namespace cinnabar::tool {
 
 namespace {
 
-Result<void> check(const RunRequest& verb) {
+namespace command = crash::command;
+
+Result<void> check(const command::RunRequest& verb) {
     if (const auto there = check_folder(
             verb.image_folder(), " (--image-dir), preferably in memory, such as under /dev/shm");
         !there)
@@ -67,7 +69,7 @@ Result<void> check(const RunRequest& verb) {
 }
 
 // It is this command's until it ends.
-Result<void> claim_folder(const RunRequest& verb) {
+Result<void> claim_folder(const command::RunRequest& verb) {
     const int folder = ::open(verb.image_folder().c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (folder < 0 || ::flock(folder, LOCK_EX | LOCK_NB) == 0) return {};
     ::close(folder);
@@ -76,7 +78,7 @@ Result<void> claim_folder(const RunRequest& verb) {
 }
 
 // As people see it: the whole command in the place of the line that names an image.
-crash::Report with_commands(const RunRequest& verb, crash::Report report) {
+crash::Report with_commands(const command::RunRequest& verb, crash::Report report) {
     for (size_t i = 0; i < report.violations.size(); ++i)
         if (std::string& replay = report.violations[i].replay; !replay.empty())
             replay = verb.command_of(replay, i);
@@ -91,7 +93,7 @@ bool is_misuse_alone(const crash::Report& report) {
 }
 
 // The workload has run.
-ExitCode deliver(const RunRequest& verb, const crash::Report& report) {
+ExitCode deliver(const command::RunRequest& verb, const crash::Report& report) {
     const std::string& wrong = report.workload_end;
     const crash::Report shown = with_commands(verb, report);
     if (verb.json_file != "-") put_report(inert(shown.text(), LineBreaks::kept));
@@ -112,7 +114,7 @@ ExitCode deliver(const RunRequest& verb, const crash::Report& report) {
 }
 
 // A run that ends without a report must not leave the passing one of an earlier run.
-Result<void> begin_junit(const RunRequest& verb) {
+Result<void> begin_junit(const command::RunRequest& verb) {
     const std::string& path = verb.junit_file;
     if (path.empty() || !verb.replay.empty()) return {};
     const auto is_same = [&](const std::string& other) {
@@ -139,14 +141,14 @@ std::string path_of_preload() {
     return program / PRELOAD_INSTALLED;
 }
 
-Progress new_progress() {
+command::Progress new_progress() {
     return [line = std::make_shared<bench::TerminalProgress>()](const std::string& text) {
         line->by_now(text);
     };
 }
 
-ExitCode crash_run(const RunRequest& verb) {
-    const Interruption interruption;
+ExitCode crash_run(const command::RunRequest& verb) {
+    const os::Interruption interruption;
     remove_old_report(verb);
     if (const auto begun = begin_junit(verb); !begun) return end_with(begun.error(), false);
     if (verb.file.empty() && verb.directory.empty())
@@ -164,13 +166,15 @@ ExitCode crash_run(const RunRequest& verb) {
         return end_with(valid.error(), false);
     if (const auto ours = claim_folder(verb); !ours) return end_with(ours.error(), false);
     if (!verb.replay.empty()) {
-        if (const auto made = is_file ? replay_file(verb) : replay_directory(verb); !made)
+        if (const auto made =
+                is_file ? command::replay_file(verb) : command::replay_directory(verb);
+            !made)
             return end_with(made.error(), false);
         say("the image is in '" + verb.replayed_file + "'");
         return ExitCode::ok;
     }
     if (const auto ok = check_results(verb.json_file); !ok) return end_with(ok.error(), false);
-    const auto report = is_file ? test_file(verb) : test_directory(verb);
+    const auto report = is_file ? command::test_file(verb) : command::test_directory(verb);
     return report ? deliver(verb, *report) : end_with(report.error(), false);
 }
 
@@ -250,7 +254,7 @@ void add_search_options(CLI::App& app, crash::DirectoryOptions& options) {
 }
 
 // What is tested. Returns the option --dir.
-CLI::Option* add_target_options(CLI::App& app, RunRequest& verb) {
+CLI::Option* add_target_options(CLI::App& app, command::RunRequest& verb) {
     auto* directory =
         app.add_option("--dir", verb.directory, "The directory that the workload writes to")
             ->check(not_empty())
@@ -279,7 +283,7 @@ CLI::Option* add_target_options(CLI::App& app, RunRequest& verb) {
     return directory;
 }
 
-void add_directory_options(CLI::App& app, RunRequest& verb, CLI::Option* directory) {
+void add_directory_options(CLI::App& app, command::RunRequest& verb, CLI::Option* directory) {
     app.add_option("--jobs", verb.options.jobs,
                    "Number of recoveries that run at a time; each finds its number, from 0, in "
                    "$CINNABAR_SLOT [1]")
@@ -342,7 +346,7 @@ void add_directory_options(CLI::App& app, RunRequest& verb, CLI::Option* directo
 }  // namespace
 
 void add_crash_run(CLI::App& program, Chosen& chosen) {
-    auto verb = std::make_shared<RunRequest>();
+    auto verb = std::make_shared<command::RunRequest>();
     crash::Options& search = verb->options.search;
     auto* app = program.add_subcommand("run",
                                        "Crash-test a program: run its recovery on the states that "

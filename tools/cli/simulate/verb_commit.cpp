@@ -12,9 +12,9 @@
 
 #include "commit/mutant.hpp"
 #include "harness/progress.hpp"
-#include "interruption.hpp"
 #include "jobs.hpp"
 #include "option_checks.hpp"
+#include "os/interruption.hpp"
 #include "output.hpp"
 #include "pool_options.hpp"
 #include "results.hpp"
@@ -59,7 +59,7 @@ class Simulators {
     cluster::ForEachRun for_each(const std::function<void()>& on_done) {
         return [this, on_done](size_t count, const cluster::RunBody& body) {
             for_each_item(jobs_, count, [&](size_t run) {
-                if (Interruption::has_come()) return;
+                if (os::Interruption::has_come()) return;
                 std::list<cluster::Simulator> own = take();
                 body(run, own.front());
                 const std::lock_guard lock(mutex_);
@@ -85,7 +85,7 @@ class Simulators {
 
 Results run(const CommitVerb& verb) {
     Results results;
-    const Interruption interruption;  // The simulators have pools to remove.
+    const os::Interruption interruption;  // The simulators have pools to remove.
     Simulators simulators(verb.jobs);
     if (!verb.seed)
         for (const cluster::Small& small : cluster::small_scenarios())
@@ -109,7 +109,7 @@ Results run(const CommitVerb& verb) {
 
 // One run. Its pools are gone before anybody reads of it, who may stop to.
 cluster::Report tell(const CommitVerb& verb) {
-    const Interruption interruption;
+    const os::Interruption interruption;
     return cluster::Simulator().play(
         cluster::draw_scenario(verb.seed.value_or(1), verb.nodes, verb.transactions), true);
 }

@@ -9,7 +9,7 @@
 #include <set>
 #include <string>
 
-#include "os/file.hpp"
+#include "crashkit/trace/unlocked.hpp"
 
 namespace cinnabar::crash::directory {
 
@@ -30,22 +30,5 @@ Attributes attributes_at(const std::string& path, const struct stat& status);
 // Follows no link at the end of the path. Names in `refused` what the system does not allow.
 void set_attributes(const std::string& path, const Attributes& attributes,
                     std::set<std::string>& refused);
-
-// While it exists, the file or directory has these permissions for its owner, if that is the
-// caller.
-class Unlocked {
-  public:
-    Unlocked(const std::string& path, mode_t permissions);
-    Unlocked(const Unlocked&) = delete;
-    Unlocked& operator=(const Unlocked&) = delete;
-    ~Unlocked();
-
-  private:
-    std::string path_;  // It is empty if nothing was changed.
-    mode_t mode_ = 0;
-};
-
-// Also opens a file of the caller's that may only be written. Sets errno if it fails.
-os::Descriptor open_to_read(const std::string& path);
 
 }  // namespace cinnabar::crash::directory

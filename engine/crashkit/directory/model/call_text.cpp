@@ -4,7 +4,7 @@
 #include <set>
 
 #include "crashkit/directory/model/similar_names.hpp"
-#include "crashkit/directory/paths.hpp"
+#include "crashkit/trace/paths.hpp"
 
 namespace cinnabar::crash::directory {
 

@@ -7,10 +7,10 @@
 #include <fstream>
 
 #include "base/crc32c.hpp"
-#include "crashkit/crash/fields.hpp"
-#include "crashkit/directory/failures.hpp"
-#include "crashkit/directory/paths.hpp"
 #include "crashkit/explain/replay.hpp"
+#include "crashkit/search/fields.hpp"
+#include "crashkit/trace/failures.hpp"
+#include "crashkit/trace/paths.hpp"
 
 namespace cinnabar::crash::directory {
 

@@ -7,7 +7,7 @@
 #include <unordered_map>
 
 #include "base/check.hpp"
-#include "crashkit/directory/failures.hpp"
+#include "crashkit/trace/failures.hpp"
 #include "os/file.hpp"
 
 namespace cinnabar::crash::directory {

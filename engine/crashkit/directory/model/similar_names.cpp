@@ -6,7 +6,7 @@
 #include <string_view>
 #include <utility>
 
-#include "crashkit/directory/paths.hpp"
+#include "crashkit/trace/paths.hpp"
 
 namespace cinnabar::crash::directory {
 

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "crashkit/directory/model/recording.hpp"
-#include "crashkit/directory/record/tracer.hpp"
+#include "crashkit/trace/tracer.hpp"
 
 namespace cinnabar::crash::directory {
 

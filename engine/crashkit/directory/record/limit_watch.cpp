@@ -9,7 +9,7 @@
 #include <array>
 
 #include "crashkit/directory/model/call_text.hpp"
-#include "crashkit/directory/paths.hpp"
+#include "crashkit/trace/paths.hpp"
 
 namespace cinnabar::crash::directory {
 

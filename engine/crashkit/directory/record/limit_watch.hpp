@@ -5,7 +5,7 @@
 #include <set>
 
 #include "crashkit/directory/model/recording.hpp"
-#include "crashkit/directory/record/file_call.hpp"
+#include "crashkit/trace/file_call.hpp"
 
 namespace cinnabar::crash::directory {
 

@@ -4,7 +4,7 @@
 
 #include <filesystem>
 
-#include "crashkit/directory/paths.hpp"
+#include "crashkit/trace/paths.hpp"
 
 namespace cinnabar::crash::directory {
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <set>
 
-#include "crashkit/directory/failures.hpp"
+#include "crashkit/trace/failures.hpp"
 
 namespace cinnabar::crash::directory {
 

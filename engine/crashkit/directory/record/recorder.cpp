@@ -6,10 +6,10 @@
 #include <algorithm>
 #include <cstdio>
 
-#include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/model/call_text.hpp"
-#include "crashkit/directory/paths.hpp"
 #include "crashkit/directory/record/links.hpp"
+#include "crashkit/trace/failures.hpp"
+#include "crashkit/trace/paths.hpp"
 
 namespace cinnabar::crash::directory {
 
@@ -126,6 +126,11 @@ NodeId CallRecorder::add_node(const std::string& path, const struct stat& status
     inodes_[inode_of(status)] = id;
     links_[id] = 0;
     return id;
+}
+
+bool CallRecorder::has_sync(uint64_t first, uint64_t end) const {
+    const auto sync = std::ranges::lower_bound(recording_.syncs, time_of(first), {}, &Sync::time);
+    return sync != recording_.syncs.end() && sync->time < time_of(end);
 }
 
 Observer::Next CallRecorder::begin(const FileCall& call) {
@@ -699,7 +704,10 @@ void CallRecorder::note_restart() {
 void CallRecorder::finish() {
     find_stores();
     limits_.finish();
-    for (const Limit limit : replies_.limits()) recording_.meet(limit);
+    for (const Replies::Limit limit : replies_.limits())
+        recording_.meet(limit == Replies::Limit::between_threads ? Limit::reply_between_threads
+                        : limit == Replies::Limit::shared_memory ? Limit::reply_in_shared_memory
+                                                                 : Limit::sockets_as_one);
     move_prints(recording_, print_dates_);
     if (const auto difference =
             first_difference(recording_, final_state_of(recording_), recording_.root))

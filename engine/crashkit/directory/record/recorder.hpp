@@ -12,19 +12,20 @@
 #include <vector>
 
 #include "crashkit/directory/model/directory_state.hpp"
-#include "crashkit/directory/record/call_sites.hpp"
 #include "crashkit/directory/record/faults.hpp"
 #include "crashkit/directory/record/limit_watch.hpp"
 #include "crashkit/directory/record/live_files.hpp"
-#include "crashkit/directory/record/replies.hpp"
+#include "crashkit/directory/record/parts_in_progress.hpp"
 #include "crashkit/directory/record/snapshot.hpp"
-#include "crashkit/directory/record/submission.hpp"
-#include "crashkit/directory/record/tracer.hpp"
+#include "crashkit/trace/call_sites.hpp"
+#include "crashkit/trace/replies.hpp"
+#include "crashkit/trace/submission.hpp"
+#include "crashkit/trace/tracer.hpp"
 #include "os/file.hpp"
 
 namespace cinnabar::crash::directory {
 
-class CallRecorder final : public Observer {
+class CallRecorder final : public Observer, private RecordedCalls {
   public:
     // Reads the initial state of recording.root. The recording and the options outlive the
     // recorder.
@@ -53,6 +54,9 @@ class CallRecorder final : public Observer {
     bool can_be_restored() const;
 
   private:
+    uint64_t count() const override { return recording_.calls.size(); }
+    bool has_sync(uint64_t first, uint64_t end) const override;
+
     struct InFlight {
         NodeId node = 0;
         os::Descriptor file{-1};
@@ -117,7 +121,7 @@ class CallRecorder final : public Observer {
     PartsInProgress parts_;
     CallSites call_sites_;
     std::map<std::string, uint32_t> site_numbers_{{"", 0}};
-    Replies replies_{recording_};
+    Replies replies_{recording_.root, *this};
     LimitWatch limits_{recording_, options_.failing_calls};
     std::optional<uint64_t> output_date_;  // of the output that is being written
     std::vector<uint64_t> print_dates_;    // for each print call

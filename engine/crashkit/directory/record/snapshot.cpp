@@ -7,9 +7,9 @@
 #include <forward_list>
 #include <vector>
 
-#include "crashkit/directory/failures.hpp"
-#include "crashkit/directory/paths.hpp"
 #include "crashkit/directory/record/links.hpp"
+#include "crashkit/trace/failures.hpp"
+#include "crashkit/trace/paths.hpp"
 #include "os/file.hpp"
 
 namespace cinnabar::crash::directory {

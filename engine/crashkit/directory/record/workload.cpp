@@ -9,10 +9,10 @@
 #include <cstring>
 #include <sstream>
 
-#include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/model/call_text.hpp"
-#include "crashkit/directory/paths.hpp"
 #include "crashkit/explain/violation.hpp"
+#include "crashkit/trace/failures.hpp"
+#include "crashkit/trace/paths.hpp"
 
 namespace cinnabar::crash::directory {
 

@@ -9,11 +9,11 @@
 #include <iterator>
 #include <utility>
 
-#include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/model/similar_names.hpp"
-#include "crashkit/directory/paths.hpp"
-#include "crashkit/directory/record/file_call.hpp"
 #include "crashkit/directory/record/links.hpp"
+#include "crashkit/trace/failures.hpp"
+#include "crashkit/trace/file_call.hpp"
+#include "crashkit/trace/paths.hpp"
 #include "os/file.hpp"
 
 namespace cinnabar::crash::directory {

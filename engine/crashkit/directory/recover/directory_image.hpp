@@ -12,10 +12,9 @@
 
 #include "crashkit/directory/model/directory_state.hpp"
 #include "crashkit/directory/record/snapshot.hpp"
+#include "crashkit/trace/file_call.hpp"
 
 namespace cinnabar::crash::directory {
-
-struct FileCall;
 
 // Removes a file or a tree, even a read-only one, and follows no link.
 void remove_tree(const std::string& path);

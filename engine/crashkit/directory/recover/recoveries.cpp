@@ -4,9 +4,9 @@
 #include <vector>
 
 #include "base/check.hpp"
-#include "crashkit/crash/desk.hpp"
-#include "crashkit/directory/failures.hpp"
-#include "crashkit/directory/paths.hpp"
+#include "crashkit/search/findings.hpp"
+#include "crashkit/trace/failures.hpp"
+#include "crashkit/trace/paths.hpp"
 
 namespace cinnabar::crash::directory {
 
@@ -186,9 +186,9 @@ Verdict Recoveries::verdict_on(const Outcome& outcome, std::string_view printed)
         return {ViolationKind::hung,
                 "recovery did not finish within " +
                     std::to_string(context_.options.search.recovery_time_max.count()) + " ms"};
-    if (outcome.second.size() > Desk::kTextMax)
+    if (outcome.second.size() > kDigestBytesMax)
         return {ViolationKind::threw,
-                "the output of the recovery exceeds " + size_text(Desk::kTextMax)};
+                "the output of the recovery exceeds " + size_text(kDigestBytesMax)};
     Verdict verdict = subject_.judge(outcome.first, outcome.second, printed);
     // A script may overlook the death of a program, as in a pipeline. An accepted message must not
     // hide that either.

@@ -5,19 +5,16 @@
 #include <algorithm>
 #include <cstdlib>
 
-#include "crashkit/crash/desk.hpp"
-#include "crashkit/crash/fields.hpp"
-#include "crashkit/directory/failures.hpp"
-#include "crashkit/directory/paths.hpp"
 #include "crashkit/directory/record/links.hpp"
+#include "crashkit/search/fields.hpp"
+#include "crashkit/search/findings.hpp"
+#include "crashkit/trace/failures.hpp"
+#include "crashkit/trace/paths.hpp"
 
 namespace cinnabar::crash::directory {
 
 void each_field(ImageChanges::Range& value, auto& each) {
     each(value.inode, value.offset, value.length);
-}
-void each_field(Death& value, auto& each) {
-    each(value.signal, value.program, value.has_corrupt_memory);
 }
 void each_field(Recovered& value, auto& each) {
     each(value.ending.kind, value.ending.number, value.said, value.changes.ranges,
@@ -69,7 +66,7 @@ class RecoveryWatch final : public Observer {
     }
 
     void output(std::string_view bytes) override {
-        if (recovered.said.size() <= Desk::kTextMax) recovered.said += bytes;
+        if (recovered.said.size() <= kDigestBytesMax) recovered.said += bytes;
     }
 
     Recovered recovered;

@@ -6,9 +6,9 @@
 #include <charconv>
 #include <set>
 
-#include "crashkit/directory/paths.hpp"
 #include "crashkit/directory/search/causes.hpp"
 #include "crashkit/explain/violation.hpp"
+#include "crashkit/trace/paths.hpp"
 
 namespace cinnabar::crash::directory {
 

@@ -5,8 +5,8 @@
 
 #include "crashkit/directory/model/call_text.hpp"
 #include "crashkit/directory/model/similar_names.hpp"
-#include "crashkit/directory/paths.hpp"
 #include "crashkit/explain/violation.hpp"
+#include "crashkit/trace/paths.hpp"
 
 namespace cinnabar::crash::directory {
 

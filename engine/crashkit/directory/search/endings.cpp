@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "crashkit/directory/paths.hpp"
 #include "crashkit/directory/search/causes.hpp"
+#include "crashkit/trace/paths.hpp"
 
 namespace cinnabar::crash::directory {
 

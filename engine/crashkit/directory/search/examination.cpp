@@ -2,9 +2,9 @@
 
 #include <filesystem>
 
-#include "crashkit/directory/failures.hpp"
-#include "crashkit/directory/paths.hpp"
 #include "crashkit/explain/violation.hpp"
+#include "crashkit/trace/failures.hpp"
+#include "crashkit/trace/paths.hpp"
 
 namespace cinnabar::crash::directory {
 

@@ -4,10 +4,10 @@
 #include <cmath>
 #include <random>
 
-#include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/search/causes.hpp"
 #include "crashkit/directory/search/fixes.hpp"
 #include "crashkit/directory/search/turns.hpp"
+#include "crashkit/trace/failures.hpp"
 
 namespace cinnabar::crash::directory {
 

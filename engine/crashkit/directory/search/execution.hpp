@@ -11,10 +11,10 @@
 #include <utility>
 #include <vector>
 
-#include "crashkit/crash/search.hpp"
 #include "crashkit/directory/search/explanation.hpp"
 #include "crashkit/directory/search/restart_images.hpp"
 #include "crashkit/directory/search/rounds.hpp"
+#include "crashkit/search/search.hpp"
 
 namespace cinnabar::crash::directory {
 

@@ -3,14 +3,14 @@
 #include <algorithm>
 #include <set>
 
-#include "crashkit/crash/search.hpp"
-#include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/model/call_text.hpp"
-#include "crashkit/directory/paths.hpp"
 #include "crashkit/directory/search/file_rows.hpp"
 #include "crashkit/explain/earlier.hpp"
 #include "crashkit/explain/reduce.hpp"
 #include "crashkit/explain/violation.hpp"
+#include "crashkit/search/search.hpp"
+#include "crashkit/trace/failures.hpp"
+#include "crashkit/trace/paths.hpp"
 
 namespace cinnabar::crash::directory {
 

@@ -4,13 +4,13 @@
 #include <random>
 #include <tuple>
 
-#include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/model/call_text.hpp"
 #include "crashkit/directory/model/similar_names.hpp"
 #include "crashkit/directory/search/causes.hpp"
 #include "crashkit/directory/search/endings.hpp"
 #include "crashkit/directory/search/turns.hpp"
 #include "crashkit/explain/violation.hpp"
+#include "crashkit/trace/failures.hpp"
 
 namespace cinnabar::crash::directory {
 

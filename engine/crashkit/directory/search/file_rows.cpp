@@ -4,7 +4,7 @@
 #include <map>
 
 #include "crashkit/directory/model/call_text.hpp"
-#include "crashkit/directory/paths.hpp"
+#include "crashkit/trace/paths.hpp"
 
 namespace cinnabar::crash::directory {
 

@@ -4,8 +4,8 @@
 #include <set>
 
 #include "crashkit/directory/model/call_text.hpp"
-#include "crashkit/directory/paths.hpp"
 #include "crashkit/directory/search/execution.hpp"
+#include "crashkit/trace/paths.hpp"
 
 namespace cinnabar::crash::directory {
 

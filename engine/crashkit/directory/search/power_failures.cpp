@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "crashkit/directory/paths.hpp"
 #include "crashkit/directory/search/endings.hpp"
 #include "crashkit/explain/violation.hpp"
+#include "crashkit/trace/paths.hpp"
 
 namespace cinnabar::crash::directory {
 

@@ -4,9 +4,9 @@
 
 #include <algorithm>
 
-#include "crashkit/directory/failures.hpp"
-#include "crashkit/directory/paths.hpp"
 #include "crashkit/directory/record/recorder.hpp"
+#include "crashkit/trace/failures.hpp"
+#include "crashkit/trace/paths.hpp"
 
 namespace cinnabar::crash::directory {
 

@@ -5,12 +5,12 @@
 #include <algorithm>
 #include <utility>
 
-#include "crashkit/crash/reply_remarks.hpp"
-#include "crashkit/directory/failures.hpp"
 #include "crashkit/directory/search/causes.hpp"
 #include "crashkit/directory/search/endings.hpp"
 #include "crashkit/directory/search/failing_calls.hpp"
 #include "crashkit/directory/search/power_failures.hpp"
+#include "crashkit/search/reply_remarks.hpp"
+#include "crashkit/trace/failures.hpp"
 
 namespace cinnabar::crash::directory {
 

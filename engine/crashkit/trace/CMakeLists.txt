@@ -1,0 +1,8 @@
+# Follows the system calls of programs with ptrace. Built only where libseccomp is installed.
+if(NOT SECCOMP_FOUND)
+    return()
+endif()
+cinnabar_room(crash_trace
+    SOURCES boot_id.cpp call_sites.cpp channels.cpp deaths.cpp fault_messages.cpp file_call.cpp
+            injection.cpp replies.cpp submission.cpp tracee.cpp tracer.cpp unlocked.cpp
+    USES crash_search LIBRARIES PkgConfig::SECCOMP)

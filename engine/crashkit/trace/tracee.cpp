@@ -1,0 +1,110 @@
+#include "crashkit/trace/tracee.hpp"
+
+#include <sys/syscall.h>
+#include <sys/sysmacros.h>
+#include <sys/uio.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cinttypes>
+#include <climits>
+#include <cstdio>
+#include <filesystem>
+#include <fstream>
+
+#include "crashkit/trace/paths.hpp"
+
+namespace cinnabar::crash {
+
+std::vector<MappedRange> mapped_ranges(pid_t thread, uint64_t address, uint64_t length) {
+    const auto page = static_cast<uint64_t>(::getpagesize());
+    const uint64_t last = (address + length + page - 1) / page * page;
+    std::vector<MappedRange> ranges;
+    std::ifstream maps(process_path(thread) + "/maps");
+    for (std::string line; std::getline(maps, line);) {
+        uint64_t begin = 0, end = 0, offset = 0, inode = 0;
+        unsigned high = 0, low = 0;
+        std::array<char, 5> access = {};
+        int path_at = 0;
+        if (std::sscanf(line.c_str(),
+                        "%" SCNx64 "-%" SCNx64 " %4s %" SCNx64 " %x:%x %" SCNu64 " %n", &begin,
+                        &end, access.data(), &offset, &high, &low, &inode, &path_at) < 7 ||
+            (inode == 0 && access[3] != 's') || end <= address || begin >= last)
+            continue;
+        const uint64_t from = std::max(begin, address);
+        ranges.push_back({line.substr(static_cast<size_t>(path_at)), access[3] == 's',
+                          access[1] == 'w', access[2] == 'x', makedev(high, low), inode,
+                          offset + from - begin, std::min(end, last) - from, from,
+                          process_path(thread) + "/map_files/" + line.substr(0, line.find(' '))});
+    }
+    return ranges;
+}
+
+bool has_page(pid_t thread, const MappedRange& range, uint64_t offset) {
+    constexpr int kPresentBit = 63;
+    if (offset < range.offset || offset - range.offset >= range.length) return false;
+    const uint64_t page =
+        (range.address + offset - range.offset) / static_cast<uint64_t>(::getpagesize());
+    const os::File table = os::File::open_quietly(process_path(thread) + "/pagemap");
+    return table.read_value<uint64_t>(page * sizeof(uint64_t)).value_or(0) >> kPresentBit != 0;
+}
+
+Ancestry ancestry_of(pid_t thread) {
+    Ancestry found{thread, 0};
+    std::ifstream status(process_path(thread) + "/status");
+    for (std::string line; found.parent == 0 && std::getline(status, line);) {
+        if (line.starts_with("Tgid:")) found.process = std::stoi(line.substr(5));
+        if (line.starts_with("PPid:")) found.parent = std::stoi(line.substr(5));
+    }
+    return found;
+}
+
+std::vector<OpenDescriptor> descriptors_of(pid_t thread) {
+    std::vector<OpenDescriptor> found;
+    std::error_code error;
+    for (std::filesystem::directory_iterator at(process_path(thread) + "/fd", error), end;
+         !error && at != end; at.increment(error)) {
+        struct stat link = {}, status = {};
+        if (::lstat(at->path().c_str(), &link) == 0 && ::stat(at->path().c_str(), &status) == 0)
+            found.push_back(
+                {std::stoi(at->path().filename()), status, (link.st_mode & S_IWUSR) != 0});
+    }
+    return found;
+}
+
+os::Descriptor copy_of(pid_t process, int descriptor) {
+    const os::Descriptor owner(static_cast<int>(::syscall(SYS_pidfd_open, process, 0)));
+    return os::Descriptor(static_cast<int>(::syscall(SYS_pidfd_getfd, owner.get(), descriptor, 0)));
+}
+
+// The port of IPv4 and IPv6, and the path of a Unix socket, follow the family.
+std::string socket_name(const sockaddr_storage& address) {
+    const std::string rest(reinterpret_cast<const char*>(&address) + sizeof address.ss_family,
+                           sizeof(sockaddr_un::sun_path));
+    if (address.ss_family != AF_UNIX) return "/" + rest.substr(0, sizeof(uint16_t));
+    return last_name_of(rest.substr(0, rest.find('\0', 1)));
+}
+
+bool read_memory(pid_t thread, uint64_t address, void* to, size_t length) {
+    const iovec here{to, length}, there{reinterpret_cast<void*>(address), length};
+    return ::process_vm_readv(thread, &here, 1, &there, 1, 0) >= 0;
+}
+
+std::string process_path(pid_t thread) {
+    return "/proc/" + std::to_string(thread);
+}
+
+std::string descriptor_path(pid_t thread, int descriptor) {
+    return process_path(thread) + "/fd/" + std::to_string(descriptor);
+}
+
+std::optional<std::string> link_target(const std::string& path) {
+    std::array<char, PATH_MAX> target = {};
+    const ssize_t length = ::readlink(path.c_str(), target.data(), target.size());
+    if (length < 0) return std::nullopt;
+    return std::string(target.data(), static_cast<size_t>(length));
+}
+
+}  // namespace cinnabar::crash
