@@ -129,7 +129,6 @@ void Coordinator::withhold_if_unlogged(const Reports& reports, const NodeLife& o
         std::ranges::any_of(reports, [&](const Report& report) {
             return report.node != owner && (report.told || report.vote == Vote::volatile_state);
         });
-    if (is_withheld_) pending_acks_.erase_if([&](const Debt& ack) { return ack.node != owner; });
 }
 
 // A node that only notifies one-phase services is told once, and does not acknowledge.
@@ -151,17 +150,10 @@ bool Coordinator::end_withholding(const Reports& reports, const NodeLife& owner,
     if (!is_withheld_) return true;
     if (!pending_acks_.empty() && !is_stored()) return false;
     is_withheld_ = false;
-    for (const Report& report : reports) {
-        if (report.node == step.node.self || report.node == owner) continue;
-        const bool is_prepared = report.vote == Vote::volatile_state;
-        if (is_prepared) {
-            pending_acks_.push_back({report.node, false});
-            step.out.retry_later(step.tid);
-        }
-        if (is_prepared || report.told)
+    for (const Report& report : reports)
+        if (report.told && report.node != step.node.self && report.node != owner)
             step.out.send(report.node.node, Ended{step.tid, Outcome::committed, {}, report.node},
                           decision);
-    }
     return true;
 }
 

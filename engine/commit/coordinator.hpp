@@ -9,8 +9,9 @@
 // owner would be given a presumed abort. Such a commit is therefore withheld from all other nodes
 // and services until the owner has acknowledged it, or until it is logged after all.
 //
-// A transaction that has only readers, whose services hold at most locks, is not logged either. The
-// readers acknowledge it like any prepared node, so that none keeps its locks after a lost message.
+// Nor is this node's own transaction logged if it has only readers, whose services hold at most
+// locks. They acknowledge it like any prepared node, so that none keeps its locks after a lost
+// message.
 //
 // Every transaction has this part. It stays empty at a node that does not coordinate.
 #pragma once

@@ -132,7 +132,7 @@ void Resolution::on_outcome(const NodeLife& from, const Ended& message, const Tu
         !step.node.self.node.has_log())
         return on_answer(from, Answer::forgotten, step);
     // Nor can a reader presume it, because a commit of readers is not logged. The owner can, since
-    // such a commit is withheld until the owner has it.
+    // a commit with a remote owner is.
     const bool is_unknown = is_presumed && parts.holds_only_locks() &&
                             !parts.roles.is_owned_here() && !mutant(Mutant::reader_presumes_abort);
     if (termination_.is_heuristic())

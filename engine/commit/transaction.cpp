@@ -326,9 +326,8 @@ void Transaction::decide_commit(const Turn& step) {
         return resolution_.commit(step);
     // Without a named coordinator, no node could answer an inquiry later.
     if (!coordinator()) return resolution_.abort(step.here(Reason::no_coordinator), step);
-    // A remote owner that misses the outcome relies on the register to keep it.
-    const bool needs_register = step.node.has_register() && !parts_.roles.is_owned_here();
-    if (!needs_register && parts_.services.has_only_readers() &&
+    // For a remote owner, that commit would be withheld, and the readers would keep their locks.
+    if (parts_.roles.is_owned_here() && parts_.services.has_only_readers() &&
         Coordinator::are_all_readers(parts_.calls.reports()))
         return resolution_.commit(step);
     if (!step.node.has_register() || parts_.required_acks(step).empty()) {
