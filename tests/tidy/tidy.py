@@ -63,8 +63,10 @@ ONLY_IN = (
      ("engine/include/cinnabar/retry.hpp", "bindings/postgres/server_error.cpp",
       "tools/cli/cinnabar/output.cpp", "tests"),
      "a message is for people; decide by the error's code, or where the cause is known"),
-    (r"(\.|->)(what|where|since|lost|survived|order|fix|text|pattern)"
-     r"\.(r?find|starts_with|ends_with)\s*\(", ("bench", "bindings", "tests"),
+    # JUnit's attribute has only the first line of a message.
+    (r"(\.|->)(what|where|since|lost|survived|order|fix|words\.text|pattern)"
+     r"\.(r?find|starts_with|ends_with)\s*\(",
+     ("engine/crashkit/search/junit.cpp", "bench", "bindings", "tests"),
      "a report is for people; decide by the finding from which it is written"),
     (r"\b(memset|memmove|bzero)\s*\(",
      ("engine/base", "engine/format", "engine/medium", "engine/pool", "engine/crashkit/sim",

@@ -5,7 +5,7 @@ include(CMakePackageConfigHelpers)
 
 set(folder ${CMAKE_INSTALL_LIBDIR}/cmake/cinnabar)
 get_property(rooms GLOBAL PROPERTY CINNABAR_ROOMS)
-list(REMOVE_ITEM rooms cluster crash_command trials)    # of use to this project's own programs alone
+list(REMOVE_ITEM rooms cluster crash_command trials)    # only our own programs use them
 # These are below, for those who have their libraries.
 list(REMOVE_ITEM rooms backup ipc metrics crash_trace crash_directory)
 list(TRANSFORM rooms PREPEND cinnabar_ OUTPUT_VARIABLE libraries)

@@ -25,13 +25,15 @@ add_library(cinnabar_interposed_calls OBJECT record/call_places.cpp record/candi
             record/recording_lock.cpp)
 set_target_properties(cinnabar_interposed_calls PROPERTIES POSITION_INDEPENDENT_CODE ON)
 target_include_directories(cinnabar_interposed_calls PRIVATE ${cinnabar_SOURCE_DIR}/engine)
-target_link_libraries(cinnabar_interposed_calls PRIVATE cinnabar_crash PkgConfig::PMEM cinnabar_flags)
+target_link_libraries(cinnabar_interposed_calls PRIVATE cinnabar_crash PkgConfig::PMEM
+                      cinnabar_flags)
 # A signal handler uses its thread-local variables.
 target_compile_options(cinnabar_interposed_calls PRIVATE -ftls-model=initial-exec)
 
 # The interposer: libpmem's functions, for code of others in one program with its test. Whoever
 # calls crash::run_file links it, before or behind libpmem.
-add_library(cinnabar_crash_interposer STATIC run_file.cpp $<TARGET_OBJECTS:cinnabar_interposed_calls>)
+add_library(cinnabar_crash_interposer STATIC run_file.cpp
+            $<TARGET_OBJECTS:cinnabar_interposed_calls>)
 add_library(cinnabar::crash_interposer ALIAS cinnabar_crash_interposer)
 set_target_properties(cinnabar_crash_interposer PROPERTIES EXPORT_NAME crash_interposer
                       POSITION_INDEPENDENT_CODE ON)

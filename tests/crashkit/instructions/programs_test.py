@@ -121,8 +121,8 @@ class Programs(InstructionRun):
                 __asm__ volatile("{flush}" : "+m"(pool[0]));""")
             for seed in range(1, 5):
                 with self.subTest(flush=flush, seed=seed):
-                    self.crash(VIOLATION, "./job FILE right", check, "--fixes", "0", "--images", "8",
-                               "--seed", str(seed))
+                    self.crash(VIOLATION, "./job FILE right", check, "--fixes", "0",
+                               "--images", "8", "--seed", str(seed))
 
     def test_the_boot_id_is_named_as_a_limit(self):
         self.build("", 'open("/proc/sys/kernel/random/boot_id", O_RDONLY);' + FLUSHED_JOB)

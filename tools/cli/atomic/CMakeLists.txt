@@ -1,4 +1,4 @@
-# What `cinnabar atomic` does: it runs a command in a private view of a folder, and finds its changes.
+# For `cinnabar atomic`: it runs a command in a private view of a folder, and finds its changes.
 add_library(cinnabar_atomic STATIC folder_copy.cpp leftovers.cpp private_view.cpp upper_layer.cpp
                                    view_changes.cpp view_choice.cpp view_limits.cpp)
 if(NOT CINNABAR_SANITIZE)    # Its time goes into system calls.

@@ -147,6 +147,20 @@ command::Progress new_progress() {
     };
 }
 
+// Adds what the options themselves do not set.
+void complete(command::RunRequest& verb, bool has_image_limit) {
+    crash::Options& search = verb.options.search;
+    if (verb.options.completes_rounds && !has_image_limit)
+        search.images_per_crash_point_max = UINT32_MAX;
+    // The workload may go elsewhere.
+    for (std::string* path : {&verb.file, &verb.directory, &search.image_folder,
+                              &search.page_folder, &verb.replayed_file})
+        if (!path->empty()) *path = std::filesystem::absolute(*path).string();
+    verb.preload = path_of_preload();
+    verb.say = [](const std::string& text) { say(text); };
+    verb.new_progress = new_progress;
+}
+
 ExitCode crash_run(const command::RunRequest& verb) {
     const os::Interruption interruption;
     remove_old_report(verb);
@@ -404,16 +418,8 @@ void add_crash_run(CLI::App& program, Chosen& chosen) {
     image->needs(replay);
     app->add_option("workload", verb->workload, "The program to test and its arguments, after '--'")
         ->type_name("WORKLOAD");
-    run_when_chosen(*app, chosen, [verb, app, &search] {
-        if (verb->options.completes_rounds && app->count("--images") == 0)
-            search.images_per_crash_point_max = UINT32_MAX;
-        // The workload may go elsewhere.
-        for (std::string* path : {&verb->file, &verb->directory, &search.image_folder,
-                                  &search.page_folder, &verb->replayed_file})
-            if (!path->empty()) *path = std::filesystem::absolute(*path).string();
-        verb->preload = path_of_preload();
-        verb->say = [](const std::string& text) { say(text); };
-        verb->new_progress = new_progress;
+    run_when_chosen(*app, chosen, [verb, app] {
+        complete(*verb, app->count("--images") != 0);
         return crash_run(*verb);
     });
 }

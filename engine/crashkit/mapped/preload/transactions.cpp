@@ -1,5 +1,5 @@
 // Wraps libpmemobj's transaction functions to tell the recorder which ranges a transaction covers
-// (crashkit/crash/transactions.hpp). The originals may leave by longjmp, so no object with a
+// (record/transactions.hpp). The originals may leave by longjmp, so no object with a
 // destructor is alive while one runs.
 #include <dlfcn.h>
 #include <libpmemobj.h>
