@@ -125,12 +125,13 @@ TEST_P(Readers, CostTheSameWithANestedCallAndTwoCallers) {
     EXPECT_EQ(totals, (Totals{0, 8, 2, 3}));
 }
 
-TEST_P(Readers, NorDoTheyWithARemoteOwner) {
+// Without the record, they would keep their locks until that owner has acknowledged the commit.
+TEST_P(Readers, CostAForceWithARemoteOwner) {
     stop_nodes();
     start_nodes({.can_coordinate = false});
     const Totals totals =
         commit(must(owner_->rpc->begin_at(far_->address)), [this](const Tid&) { read_at_both(); });
-    EXPECT_EQ(totals, (Totals{0, 7, 2, 3}));
+    EXPECT_EQ(totals, (Totals{1, 7, 2, 3}));
 }
 
 // A client that exits after a drain must leave no locks behind.
