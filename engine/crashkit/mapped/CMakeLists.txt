@@ -9,8 +9,8 @@ cinnabar_room(crash
             recover/workers.cpp
     USES crash_search)
 
-# The hook build for structures of others: whoever links it is compiled so that the kit is told of
-# each of his plain stores (gcc alone, and no sanitizer beside it).
+# A target that links this library is compiled so that it reports each plain store to the tester.
+# That needs gcc, and excludes the sanitizers.
 if(COMMAND cinnabar_add_hooks)
     cinnabar_add_hooks(cinnabar_crash_hooks)
     add_library(cinnabar::crash_hooks ALIAS cinnabar_crash_hooks)
@@ -30,8 +30,8 @@ target_link_libraries(cinnabar_interposed_calls PRIVATE cinnabar_crash PkgConfig
 # A signal handler uses its thread-local variables.
 target_compile_options(cinnabar_interposed_calls PRIVATE -ftls-model=initial-exec)
 
-# The interposer: libpmem's functions, for code of others in one program with its test. Whoever
-# calls crash::run_file links it, before or behind libpmem.
+# The interposer replaces libpmem's functions in a test program. A program that calls
+# crash::run_file links it, before or after libpmem.
 add_library(cinnabar_crash_interposer STATIC run_file.cpp
             $<TARGET_OBJECTS:cinnabar_interposed_calls>)
 add_library(cinnabar::crash_interposer ALIAS cinnabar_crash_interposer)
