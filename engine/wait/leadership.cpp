@@ -139,7 +139,7 @@ void Leadership::end_polling(Seat& seat) {
 Leadership::Gathering Leadership::gather(const Seat& seat, const Work& work, Time now) {
     CNB_CHECK((work.ready & lane_set(Lane::force)) != 0);
     if (!gathers_until_) {
-        gathers_until_ = now + kQuickSync;
+        gathers_until_ = now + kGatheringMax;
         reads_left_ = kReadsBeforeSyncMax;
     }
     if (now >= *gathers_until_ || !keeps_lead_for_sync(seat, work)) return Gathering::is_over;
@@ -155,7 +155,8 @@ bool Leadership::keeps_lead_for_sync(const Seat& seat, const Work& work) const {
 }
 
 void Leadership::on_sync(std::chrono::nanoseconds took) {
-    quick_syncs_ = took < kQuickSync ? std::min(quick_syncs_ + 1, kQuickSyncsMin) : 0;
+    const int change = took < kQuickSync ? 1 : -1;
+    quick_syncs_ = took < kSlowSync ? std::clamp(quick_syncs_ + change, 0, 2 * kQuickSyncsMin) : 0;
     gathers_until_.reset();
 }
 

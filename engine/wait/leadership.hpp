@@ -34,10 +34,12 @@ class Leadership {
     using Time = JobQueue::Time;
     static constexpr std::chrono::milliseconds kTick{1};
     static constexpr std::chrono::seconds kSharingTime{2};
-    // Leaders gather after so many syncs in a row that took less than this, and between which no
-    // handler has waited. The time also limits a gathering.
-    static constexpr std::chrono::microseconds kQuickSync{500};
+    // Leaders gather while the quick syncs outnumber the others by kQuickSyncsMin. A sync's time
+    // includes its wait for a core, so on a busy machine even a quick disk has many late ones. The
+    // count starts again after a slow sync, and after a handler has waited.
+    static constexpr std::chrono::microseconds kQuickSync{500}, kSlowSync{2000};
     static constexpr int kQuickSyncsMin = 8;
+    static constexpr std::chrono::milliseconds kGatheringMax{2};
     static constexpr int kReadsBeforeSyncMax = 4;
 
     // The place of one thread that is not idle.
@@ -106,7 +108,7 @@ class Leadership {
 
     // --- Syncs of the log on a disk ---
 
-    bool may_gather() const { return quick_syncs_ == kQuickSyncsMin; }
+    bool may_gather() const { return quick_syncs_ >= kQuickSyncsMin; }
     enum class Gathering : uint8_t { is_over, runs_other_jobs, reads, yields_and_reads };
     // A job of the lane `force` is ready. Returns what the leader does before it.
     Gathering gather(const Seat& seat, const Work& work, Time now);

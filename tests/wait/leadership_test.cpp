@@ -301,7 +301,7 @@ TEST_F(BeforeASync, EndlessInputOrJobsDoNotPutItOff) {
     }
     EXPECT_EQ(next(kOnlyForce), Gathering::is_over);
     EXPECT_EQ(next(kOtherJobs), Gathering::runs_other_jobs);
-    now_ += Leadership::kQuickSync;
+    now_ += Leadership::kGatheringMax;
     EXPECT_EQ(next(kOtherJobs), Gathering::is_over);
 }
 
@@ -321,6 +321,18 @@ TEST_F(BeforeASync, OneSlowSyncMakesTheLeaderStepAsideForTheNextOnes) {
     EXPECT_EQ(next(kOtherJobs), Gathering::is_over);
     sync_quickly(1);
     EXPECT_TRUE(rules_.keeps_lead_for_sync(seat_, {}));
+}
+
+TEST_F(BeforeASync, LateSyncsEndTheGatheringOnlyIfTheyAreTheRule) {
+    sync_quickly(100);
+    for (int i = 0; i < 100; ++i) {
+        rules_.on_sync(Leadership::kQuickSync * 2);
+        EXPECT_TRUE(rules_.keeps_lead_for_sync(seat_, {}));
+        sync_quickly(1);
+    }
+    for (int i = 0; i <= Leadership::kQuickSyncsMin; ++i)
+        rules_.on_sync(Leadership::kQuickSync * 2);
+    EXPECT_FALSE(rules_.keeps_lead_for_sync(seat_, {}));
 }
 
 TEST_F(BeforeASync, NothingChangesBesideBlockingCallersOrHandlers) {
