@@ -1,5 +1,6 @@
 """What the tests of inline flushes share: a folder, compilers, and runs of the crash tester."""
 import os
+import re
 import shutil
 import subprocess
 import tempfile
@@ -13,6 +14,13 @@ IS_FULL = os.environ.get("CINNABAR_TEST_FULL") == "1"
 BUILDS = [(compiler, level) for compiler in ("gcc", "clang") if shutil.which(compiler)
           for level in ("-O0", "-O2")]
 OK, NO_VERDICT, IO, VIOLATION = 0, 1, 2, 8
+NODE = REPOSITORY / "bindings/examples/sorted_node.c"
+FLUSH = re.compile(r"^ +(_mm_clwb|_mm_clflush|FLUSH)\(")
+FENCE = re.compile(r"^ +(_mm_[sm]fence|FENCE)\(")
+
+
+def lines_that_match(pattern, lines):
+    return [number for number, line in enumerate(lines, 1) if re.search(pattern, line)]
 
 
 class InstructionRun(unittest.TestCase):
@@ -41,10 +49,22 @@ class InstructionRun(unittest.TestCase):
                 "--recover-cmd", checker, *options, "--", "sh", "-c",
                 "exec " + workload.replace("FILE", str(self.file))]
 
+    def answer(self, code, program, operations, queries, *options):
+        """Tests a program with --operations, and returns all that the tester has said."""
+        self.file.unlink(missing_ok=True)
+        for name, lines in (("operations", operations), ("queries", queries)):
+            (self.top / name).write_text("\n".join(lines))
+        return self.finish(code, [PROGRAM, "crash", "run", "--file", self.file, "--image-dir",
+                                  self.images, "--operations", "operations", "--queries", "queries",
+                                  *options, "--", program, self.file])
+
     def crash(self, code, workload, checker, *options):
         """Returns all that the tester has said."""
-        done = subprocess.run(self.command(workload, checker, *options), cwd=self.top, text=True,
-                              errors="replace", stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+        return self.finish(code, self.command(workload, checker, *options))
+
+    def finish(self, code, command):
+        done = subprocess.run(command, cwd=self.top, text=True, errors="replace",
+                              stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                               stderr=subprocess.STDOUT, timeout=600)
         self.assertEqual(done.returncode, code, done.stdout)
         return done.stdout

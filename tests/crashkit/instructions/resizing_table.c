@@ -41,7 +41,6 @@ static struct Slot* find(struct Pool* pool, long count, long key) {
     return &table[at];
 }
 
-// The next insert's fence makes the new size durable.
 static void grow(struct Pool* pool) {
     const long count = slot_count(pool->doublings);
     for (const struct Slot* old = &pool->slots[count]; old < &pool->slots[2 * count]; ++old)
@@ -52,6 +51,7 @@ static void grow(struct Pool* pool) {
     FENCE();
     ++pool->doublings;
     FLUSH(&pool->doublings);
+    FENCE();
 }
 
 static void insert(struct Pool* pool, long key) {
@@ -63,19 +63,26 @@ static void insert(struct Pool* pool, long key) {
     FENCE();
 }
 
-static int check(struct Pool* pool) {
+static int check(struct Pool* pool, size_t bytes) {
     const long count = slot_count(pool->doublings);
     for (const struct Slot* slot = &pool->slots[count]; slot < &pool->slots[2 * count]; ++slot)
         if (slot->key != 0 && slot->value != value_of(slot->key))
             return printf("key %ld has a wrong value\n", slot->key), 1;
+    // The next growth would bring such a key back.
+    for (const struct Slot* slot = &pool->slots[2 * count];
+         slot < &pool->slots[4 * count] && (const char*)(slot + 1) <= (char*)pool + bytes; ++slot)
+        if (slot->key != 0 && find(pool, count, slot->key)->key == 0)
+            return printf("key %ld is only in the next table\n", slot->key), 1;
     for (long key = 0; scanf("%ld", &key) == 1;)
         if (find(pool, count, key)->key != key) return printf("key %ld is lost\n", key), 1;
     return 0;
 }
 
 int main(int argc, char** argv) {
-    if (strcmp(argv[1], "check") == 0)
-        return check(map_file(argv[2], (size_t)lseek(open(argv[2], O_RDONLY), 0, SEEK_END)));
+    if (strcmp(argv[1], "check") == 0) {
+        const size_t bytes = (size_t)lseek(open(argv[2], O_RDONLY), 0, SEEK_END);
+        return check(map_file(argv[2], bytes), bytes);
+    }
     const long keys = argc > 3 ? atol(argv[3]) : kDefaultKeys;
     struct Pool* pool = map_file(argv[2], ((size_t)keys * 8 * sizeof(struct Slot) | 4095) + 1);
     for (long key = 1; key <= keys; ++key) {

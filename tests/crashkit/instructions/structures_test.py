@@ -5,16 +5,8 @@ import re
 import subprocess
 import unittest
 
-from instruction_run import (BUILDS, HERE, IS_FULL, OK, PROGRAM, REPOSITORY, VIOLATION,
-                             InstructionRun)
-
-FLUSH = re.compile(r"^ +(_mm_clwb|_mm_clflush|FLUSH)\(")
-FENCE = re.compile(r"^ +(_mm_[sm]fence|FENCE)\(")
-NODE = REPOSITORY / "bindings/examples/sorted_node.c"
-
-
-def lines_that_match(pattern, lines):
-    return [number for number, line in enumerate(lines, 1) if re.search(pattern, line)]
+from instruction_run import (BUILDS, FENCE, FLUSH, HERE, IS_FULL, NODE, OK, PROGRAM, REPOSITORY,
+                             VIOLATION, InstructionRun, lines_that_match)
 
 
 class Structures(InstructionRun):
@@ -47,7 +39,7 @@ class Structures(InstructionRun):
         self.check_structure(NODE, 4)
 
     def test_a_hash_table_that_resizes(self):
-        self.check_structure(HERE / "resizing_table.c", 5)
+        self.check_structure(HERE / "resizing_table.c", 6)
 
     def test_a_queue_with_two_threads(self):
         self.check_structure(HERE / "two_thread_queue.c", 6)

@@ -25,27 +25,37 @@ struct Queue {
 // A locked instruction would be a fence, and would hide a missing one.
 static volatile long durable_jobs = 0;
 
+// The jobs and their results are rings.
+static void put(struct Queue* queue, long long value) {
+    const long long job = queue->put.word;
+    _mm_stream_si64((long long*)&queue->jobs[job % kJobs].word, value);
+    _mm_sfence();
+    queue->put.word = job + 1;
+    _mm_clwb((void*)&queue->put);
+    _mm_mfence();
+}
+
+static void take(struct Queue* queue) {
+    const long long job = queue->taken.word;
+    queue->results[job % kJobs].word = 2 * queue->jobs[job % kJobs].word;
+    _mm_clwb((void*)&queue->results[job % kJobs]);
+    _mm_sfence();
+    queue->taken.word = job + 1;
+    _mm_clflush((void*)&queue->taken);
+}
+
 static void produce(struct Queue* queue) {
     for (long job = 0; job < kJobs; ++job) {
-        _mm_stream_si64((long long*)&queue->jobs[job].word, 100 + job);
-        _mm_sfence();
-        queue->put.word = job + 1;
-        _mm_clwb((void*)&queue->put);
-        _mm_mfence();
+        put(queue, 100 + job);
         printf("put %ld\n", job + 1);
         durable_jobs = job + 1;
     }
 }
 
-static void* consume(void* argument) {
-    struct Queue* queue = argument;
+static void* consume(void* queue) {
     for (long job = 0; job < kJobs; ++job) {
         while (durable_jobs <= job) sched_yield();
-        queue->results[job].word = 2 * queue->jobs[job].word;
-        _mm_clwb((void*)&queue->results[job]);
-        _mm_sfence();
-        queue->taken.word = job + 1;
-        _mm_clflush((void*)&queue->taken);
+        take(queue);
         printf("took %ld\n", job + 1);
     }
     return NULL;
