@@ -24,11 +24,13 @@ std::string RunRequest::command_of(const std::string& line, size_t violation) co
     const bool of_file = directory.empty();
     const std::string image =
         "violation-" + std::to_string(violation + 1) + (of_file ? ".image" : ".replayed");
+    std::string check = operations_file.empty() ? " --recover-cmd " + shell_word(recover_command)
+                                                : " --operations " + shell_word(operations_file);
+    if (!queries_file.empty()) check += " --queries " + shell_word(queries_file);
     std::string text = "cinnabar crash run " +
                        (of_file ? "--file " + shell_word(file) : "--dir " + shell_word(directory)) +
-                       " --image-dir " + shell_word(image_folder()) + " --recover-cmd " +
-                       shell_word(recover_command) + " --replay " + shell_word(line) + " --image " +
-                       shell_word(image);
+                       " --image-dir " + shell_word(image_folder()) + check + " --replay " +
+                       shell_word(line) + " --image " + shell_word(image);
     if (of_file && options.sector_bytes != RunRequest().options.sector_bytes)
         text += " --sector-bytes " + std::to_string(options.sector_bytes);
     if (of_file && !options.replies_acknowledge) text += " --printed-only";

@@ -11,7 +11,7 @@
 #include <utility>
 
 #include "crashkit/command/accepted_file.hpp"
-#include "crashkit/command/launcher.hpp"
+#include "crashkit/command/commands.hpp"
 #include "crashkit/directory/context.hpp"
 #include "crashkit/directory/subject.hpp"
 #include "crashkit/explain/text.hpp"
@@ -23,25 +23,38 @@ namespace cinnabar::crash::command {
 
 namespace {
 
+int file_with(std::string_view printed) {
+    const int file = ::memfd_create("cinnabar-acknowledged", MFD_CLOEXEC);
+    write_all(file, printed);
+    return file;
+}
+
 class CommandSubject final : public directory::Subject {
   public:
-    explicit CommandSubject(const RunRequest& request) : request_(request) {}
+    CommandSubject(const RunRequest& request, Commands& commands)
+        : request_(request), commands_(commands) {}
 
     int work(std::string_view, int output) override {
         ::dup2(output, STDOUT_FILENO);
-        execute(request_.workload);
+        commands_.become_workload();
+        return 127;
     }
 
     int recover(const std::string& image, std::string_view printed, int output) override {
-        const int input = ::memfd_create("cinnabar-acknowledged", MFD_CLOEXEC);
-        write_all(input, printed);
-        become_recovery(request_.recover_command, image, input, output);
+        commands_.become_recovery(image, file_with(printed), output);
+        return 127;
+    }
+
+    int repair(const std::string& image, std::string_view printed, int output) override {
+        commands_.become_repair(image, file_with(printed), output);
+        return 127;
     }
 
     bool recovery_reads_output() const override { return true; }
 
     Verdict judge(Ending ending, const std::string& said, std::string_view printed) override {
-        const RecoveryEnd end(ending.kind == Ending::Kind::signalled, ending.number, said);
+        const RecoveryEnd end = value_of(commands_.judge(
+            {ending.kind == Ending::Kind::signalled, ending.number, said}, printed));
         if (end.refuses() && printed.empty())
             return {ViolationKind::wrong,
                     "the recovery command rejected the image, although it accepts the data that "
@@ -59,10 +72,12 @@ class CommandSubject final : public directory::Subject {
     directory::OutputLine meaning_of(std::string_view line) const override {
         constexpr size_t bytes_max = 400;
         const std::string text = printable(line.substr(0, bytes_max));
-        return {sim::Trace::Kind::print, text, explain::Deadline::of_output(text)};
+        return {sim::Trace::Kind::print, text, commands_.promise_of(text)};
     }
 
-    void complete(std::string_view, Report&) const override {}
+    void complete(std::string_view, Report& report) const override {
+        commands_.add_remarks(report);
+    }
 
     std::string replay_text(const std::string& token, size_t index) const override {
         return request_.command_of(token, index);
@@ -70,6 +85,7 @@ class CommandSubject final : public directory::Subject {
 
   private:
     const RunRequest& request_;
+    Commands& commands_;
 };
 
 // Each run of the workload needs the same input, so a pipe is replaced by a copy of its
@@ -112,14 +128,17 @@ Result<Report> test_directory(const RunRequest& request) {
     if (!accepted) return fail(accepted.error());
     if (directory::reruns_workload(request.options))
         if (const auto kept = keep_input(request); !kept) return fail(kept.error());
+    const auto commands = commands_of(request);
+    if (!commands) return fail(commands.error());
     const Progress progress = request.new_progress();
     DirectoryOptions options = request.options;
+    options.search.recovery_time_max += (*commands)->time_for_workload();
     options.accepted = std::move(*accepted);
     options.on_progress = [&](const std::string& text) {
         progress(text);
         return !os::Interruption::has_come();
     };
-    CommandSubject subject(request);
+    CommandSubject subject(request, **commands);
     return directory::run_subject(request.directory, subject, options);
 }
 

@@ -41,7 +41,7 @@ void each_field(Report& value, auto& each) {
          value.recovery_crash_points, value.recovery_images, value.recovery_not_tried_log10,
          value.recovery_seconds, value.states_log10, value.not_tried_log10, value.stopped,
          value.workload_end, value.seconds, value.images_per_s, value.rounds, value.failing_runs,
-         value.accepted, value.unmatched);
+         value.accepted, value.unmatched, value.places, value.places_tried);
 }
 
 }  // namespace cinnabar::crash

@@ -192,7 +192,8 @@ Report run_here(Context& context, Subject& subject) {
         misuse.kind = ViolationKind::misuse;
         misuse.what = reason.what();
     }
-    report.remarks = context.accepted_causes.remarks_on(report);
+    const std::vector<Remark> on_accepted = context.accepted_causes.remarks_on(report);
+    report.remarks.insert(report.remarks.begin(), on_accepted.begin(), on_accepted.end());
     report.remarks.insert(report.remarks.end(), context.remarks.begin(), context.remarks.end());
     return report;
 }

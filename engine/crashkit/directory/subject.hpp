@@ -28,6 +28,10 @@ class Subject {
     // A workload that is restarted has printed something before.
     virtual int work(std::string_view printed, int output) = 0;
     virtual int recover(const std::string& image, std::string_view printed, int output) = 0;
+    // It runs likewise, and is the part of a recovery that is itself crashed.
+    virtual int repair(const std::string& image, std::string_view printed, int output) {
+        return recover(image, printed, output);
+    }
     // If it does not, the result of one recovery serves all crash points with the same state.
     virtual bool recovery_reads_output() const = 0;
 

@@ -103,6 +103,27 @@ void reduce(const Failure& failure, Finding& finding) {
     if (first_line(lost) != first_line(finding.lost)) finding.lost = lost;
 }
 
+// Whether the reported image is the one with the fewest lost lines, or with the fewest surviving.
+bool shows_lost_lines(const Failure& failure, const Finding& finding) {
+    return failure.all_pending != nullptr || finding.lost.size() <= finding.survived.size();
+}
+
+// A recovery that is only slow may mislead the reduction. Returns whether the smallest image still
+// hangs with the whole time limit. Otherwise the image is again as it was found.
+bool reduce_hang(const Failure& failure, Finding& finding) {
+    Lines found;
+    for (const auto& [line, stores] : failure.pending) found[line] = failure.image.line(line);
+    failure.hurry(true);
+    reduce(failure, finding);
+    failure.hurry(false);
+    Reducer reducer(failure.pending, failure.image, {}, 0);
+    const bool all_survives = shows_lost_lines(failure, finding);
+    reducer.put(all_survives, all_survives ? finding.lost : finding.survived);
+    if (!failure.wrong().empty()) return true;
+    reducer.put(true, found);
+    return false;
+}
+
 // An image that failed and does not any more: no line is to blame.
 void call_not_deterministic(crash::Violation& violation, Finding& finding) {
     violation.kind = crash::ViolationKind::not_deterministic;
@@ -115,9 +136,11 @@ void call_not_deterministic(crash::Violation& violation, Finding& finding) {
 
 }  // namespace
 
-Finding explain(const Failure& failure, crash::Violation& violation) {
+Finding explain(Failure failure, crash::Violation& violation) {
     Finding finding;
-    reduce(failure, finding);
+    const bool is_hang = violation.kind == crash::ViolationKind::hung && failure.tries_max > 0;
+    if (is_hang && !reduce_hang(failure, finding)) failure.tries_max = 0;
+    if (!is_hang || failure.tries_max == 0) reduce(failure, finding);
     const Blame lost = failure.blame(Fate::lost, finding.lost);
     const Blame survived = failure.blame(Fate::survived, finding.survived);
     violation.lost = lost.text;
@@ -130,12 +153,12 @@ Finding explain(const Failure& failure, crash::Violation& violation) {
         violation.order = finding.order.words.text;
     }
     Replay replay;
-    replay.all_survives = finding.lost.size() <= finding.survived.size();
+    replay.all_survives = shows_lost_lines(failure, finding);
     const Lines& lines = replay.all_survives ? finding.lost : finding.survived;
     if (finding.fix)
         for (const auto& [line, value] : lines) finding.fix->own_lines.insert(line);
     Reducer(failure.pending, failure.image, {}, 0).put(replay.all_survives, lines);
-    if (failure.tries_max > 0) {
+    if (failure.tries_max > 0 && !is_hang) {
         const std::string what = failure.wrong();
         if (what.empty())
             call_not_deterministic(violation, finding);
@@ -145,7 +168,8 @@ Finding explain(const Failure& failure, crash::Violation& violation) {
     replay.build = failure.build;
     replay.workload = failure.workload;
     replay.crash_point = violation.crash_point;
-    replay.set_lines(failure.pending, lines);
+    replay.set_lines(failure.all_pending != nullptr ? *failure.all_pending : failure.pending,
+                     lines);
     replay.sum = sum_of(failure.image.image());
     violation.replay = replay.text();
     return finding;
@@ -188,7 +212,7 @@ void keep_for_page(Finding& finding, const Failure& failure, const sim::Trace& t
     for (const auto& [line, value] : finding.survived) keep(line);
     for (const auto& [line, stores] : failure.pending) keep(line);
     const std::vector<uint64_t> lanes = lanes_of(finding, trace);
-    if (failure.tries_max == 0) {
+    if (failure.tries_max == 0 || violation.kind == crash::ViolationKind::hung) {
         finding.not_asked =
             "which cache lines the outcome depends on: a recovery that hangs or is not "
             "deterministic is not probed";

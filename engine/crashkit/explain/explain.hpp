@@ -30,6 +30,8 @@ struct Failure {
     std::function<std::string()> outcome;
     // No further one is asked for the sake of a smaller image.
     std::function<bool()> has_enough = [] { return false; };
+    // While it is set, recoveries have a short time limit. Only a hang is reduced that way.
+    std::function<void(bool is_so)> hurry = [](bool) {};
     uint64_t tries_max = 0;  // in each direction; 0: it is taken as it was found
     std::chrono::milliseconds page_time_max{0};  // for all that keep_for_page asks
     Names name;
@@ -42,6 +44,8 @@ struct Failure {
     // Set by a directory test, instead of `name`.
     Describe describe = {};
     uint32_t build = build_of_program();  // of the program that has stored
+    // If `pending` treats some stores as durable, this has them too. The replay token refers to it.
+    const sim::PendingLines* all_pending = nullptr;
 
     Blame blame(Fate fate, const Lines& lines) const {
         return explain::blame(fate, lines, pending, name, is_untraced, describe);
@@ -50,7 +54,7 @@ struct Failure {
 
 // Fills in what, lost, survived, order, replay of a violation whose kind, crash point and place are
 // known. The image then stands at the one that the replay line names.
-Finding explain(const Failure& failure, crash::Violation& violation);
+Finding explain(Failure failure, crash::Violation& violation);
 
 // What the page of a finding shows, before the crash point is left; the image stands where explain
 // has left it. Where it was reduced also on which lines the outcome depends: recovery runs once

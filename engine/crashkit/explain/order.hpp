@@ -34,7 +34,7 @@ inline Phrase operator+(Phrase one, const Phrase& other) {
 
 // What a lost store must precede.
 struct Deadline {
-    enum class Kind : uint8_t { unknown, store, acknowledgement, output };
+    enum class Kind : uint8_t { unknown, store, acknowledgement, output, end_of_operation };
 
     Kind kind = Kind::unknown;
     Phrase words;

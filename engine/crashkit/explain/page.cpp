@@ -509,7 +509,7 @@ std::string page_of(const crash::Violation& violation, const Finding& finding,
     out += row("Kind", std::string(crash::name_of(violation.kind)));
     out += row("Crash at", violation.where);
     out += row("Since", violation.since);
-    const bool is_smallest = is_reducible(violation.kind);
+    const bool is_smallest = is_reduced(violation);
     out += row(is_smallest ? "Minimal lost set" : "Lost", or_nothing(violation.lost));
     if (is_smallest) out += row("Minimal surviving set", or_nothing(violation.survived));
     out += row("Order", violation.order);

@@ -85,8 +85,12 @@ std::string or_nothing(const std::string& lines) {
 }
 
 bool is_reducible(crash::ViolationKind kind) {
-    using crash::ViolationKind;
-    return kind != ViolationKind::hung && kind != ViolationKind::not_deterministic;
+    return kind != crash::ViolationKind::not_deterministic;
+}
+
+bool is_reduced(const crash::Violation& violation) {
+    return violation.kind == crash::ViolationKind::hung ? !violation.order.empty()
+                                                        : is_reducible(violation.kind);
 }
 
 bool is_same_cause(const Cause& one, const Cause& other) {
@@ -100,8 +104,10 @@ bool is_same_cause(const Cause& one, const Cause& other) {
     if (one.order.words.text == other.order.words.text &&
         one.order.deadline != Deadline::Kind::unknown)
         return true;
+    // The words about a wrong answer are the tester's own, and say nothing about the cause.
     return one.order.words.pattern == other.order.words.pattern &&
-           differ_in_data_alone(first.what, second.what);
+           (one.order.deadline == Deadline::Kind::end_of_operation ||
+            differ_in_data_alone(first.what, second.what));
 }
 
 std::string count_text(uint64_t n, const char* what) {
@@ -123,7 +129,7 @@ std::string details_of(const crash::Violation& violation) {
                                     : "") +
         "\n";
     if (!violation.since.empty()) text += "  since: " + violation.since + "\n";
-    if (is_reducible(violation.kind)) {
+    if (is_reduced(violation)) {
         text += "  minimal lost set: " + or_nothing(violation.lost) + "\n";
         text += "  minimal surviving set: " + or_nothing(violation.survived) + "\n";
     } else {

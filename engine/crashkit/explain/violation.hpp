@@ -33,6 +33,8 @@ std::string or_nothing(const std::string& lines);
 
 // Whether its image is made smaller. Of others `lost` is all that the image misses.
 bool is_reducible(crash::ViolationKind kind);
+// A hang is left as it was found if its smallest image turns out to be only slow.
+bool is_reduced(const crash::Violation& violation);
 
 // It refers to a violation, and to the order that its text was made from.
 struct Cause {

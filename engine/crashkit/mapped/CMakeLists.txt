@@ -1,7 +1,7 @@
 # The kit with which others crash-test their own structures; for tests alone, as the simulator is.
 cinnabar_room(crash
-    SOURCES mapped_execution.cpp mapped_explainer.cpp mapped_judge.cpp mapped_replay.cpp no_exit.cpp
-            region.cpp run.cpp
+    SOURCES known_losses.cpp mapped_execution.cpp mapped_explainer.cpp mapped_judge.cpp
+            mapped_replay.cpp no_exit.cpp point_turns.cpp region.cpp run.cpp
             model/flush_history.cpp model/mapped_model.cpp
             record/code_place.cpp record/events.cpp record/file_before.cpp record/recorder.cpp
             record/recording_file.cpp

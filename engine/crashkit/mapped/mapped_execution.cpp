@@ -4,8 +4,10 @@
 
 #include "crashkit/explain/earlier.hpp"
 #include "crashkit/explain/violation.hpp"
+#include "crashkit/mapped/known_losses.hpp"
 #include "crashkit/mapped/mapped_explainer.hpp"
 #include "crashkit/mapped/mapped_subject.hpp"
+#include "crashkit/mapped/point_turns.hpp"
 
 namespace cinnabar::crash {
 
@@ -43,6 +45,7 @@ class MappedExecution final : public Execution {
   private:
     void take(const Event& event);
     void visit(const std::string& where);
+    void deepen(const MappedPoint& point);
     bool is_sampled(const MappedPoint& point) const;  // in this pass
     void probe(const MappedPoint& point, const std::set<uint64_t>& lines);
     void recover(const MappedPoint& point);
@@ -61,6 +64,8 @@ class MappedExecution final : public Execution {
     MappedJudge judge_{subject_};
     MappedExplainer explainer_{subject_, options_, judge_};
     std::optional<MappedModel> model_;
+    std::optional<PointTurns> turns_;
+    KnownLosses known_losses_;     // It stays empty unless the search keeps going.
     std::span<std::byte> memory_;  // of the image, shared with the workers
     Report report_;                // what the search does not count
     uint64_t probes_ = 0;
@@ -70,6 +75,8 @@ class MappedExecution final : public Execution {
 
 void MappedExecution::walk() {
     model_.reset();
+    if (subject_.is_recorded && !purpose_.earlier && !turns_)
+        turns_.emplace(subject_.play, purpose_.fix, options_.seed);
     const auto played = subject_.play([this](const Event& event) { take(event); });
     if (!played) judge_.fail(played.error());
     report_.operations = subject_.history.operations().size();
@@ -77,7 +84,7 @@ void MappedExecution::walk() {
 
 void MappedExecution::take(const Event& event) {
     if (event.kind == Event::Kind::problem) {
-        if (search_.pass() == 1 && !purpose_.earlier)
+        if (search_.walks() == 1 && !purpose_.earlier)
             search_.add_problem(static_cast<ViolationKind>(event.number), event.text);
     } else if (event.kind == Event::Kind::error) {
         judge_.fail({static_cast<Errc>(event.number), event.text, {}, {}});
@@ -96,28 +103,40 @@ void MappedExecution::take(const Event& event) {
 void MappedExecution::visit(const std::string& where) {
     const uint64_t number = model_->crash_points();
     if (purpose_.earlier && number >= purpose_.earlier->before) return;
-    if (!search_.is_open(number)) return;
+    if (!search_.is_open(number, turns_ ? turns_->delay_of(number) : 0)) return;
     const auto begin = TimeBudget::Clock::now();
     sim::Image image(memory_);
-    const MappedPoint point{*model_, where, model_->pending_for(image), image};
+    const sim::PendingLines& lines = model_->pending_for(image);
     judge_.move_to(model_->printed());
-    if (purpose_.earlier) return probe(point, purpose_.earlier->lines);
+    if (purpose_.earlier)
+        return probe({*model_, where, lines, lines, image}, purpose_.earlier->lines);
+    // A new cause closes the point, which may have further ones.
+    for (size_t causes = SIZE_MAX; causes != known_losses_.size();) {
+        causes = known_losses_.size();
+        search_.reopen(number);
+        const auto rest = known_losses_.rest_of(lines, *model_);
+        deepen({*model_, where, lines, rest ? *rest : lines, image});
+    }
+    report_.seconds += std::chrono::duration<double>(TimeBudget::Clock::now() - begin).count();
+}
+
+void MappedExecution::deepen(const MappedPoint& point) {
     // A budget must not hide that the violation's own lines still fail with the fix.
     if (purpose_.fix && search_.pass() == 1 && is_sampled(point)) {
         probes_ = 0;
         probe(point, purpose_.fix->own_lines);
     }
-    const Search::Point searched{number, model_->live(), point.lines, image,
+    const Search::Point searched{model_->crash_points(), model_->live(), point.lines, point.image,
                                  [&] { recover(point); }};
     // The states of the lines that become durable here cannot be tried later. So lines that are
     // never flushed, such as locks and libpmemobj's header, must not crowd them out of a sample.
-    const sim::PendingLines settling = model_->settling_lines();
+    sim::PendingLines settling = model_->settling_lines();
+    if (auto rest = known_losses_.rest_of(settling, *model_)) settling = std::move(*rest);
     if (!settling.empty() && settling.size() < point.lines.size() && is_sampled(point))
         search_.deepen_with_focus(searched, settling);
     else
         search_.deepen(searched);
     search_.lose_recent_lines(searched);
-    report_.seconds += std::chrono::duration<double>(TimeBudget::Clock::now() - begin).count();
 }
 
 bool MappedExecution::is_sampled(const MappedPoint& point) const {
@@ -155,14 +174,20 @@ void MappedExecution::recover(const MappedPoint& point) {
 // Only some images are recovered twice, so an earlier failure of a second recovery may be missed.
 void MappedExecution::add_failure(const MappedPoint& point, const Verdict& verdict) {
     const uint64_t number = model_->crash_points();
-    search_.add_failure({number, verdict, [&](bool is_last) {
-                             const bool is_first =
-                                 verdict.kind != ViolationKind::not_idempotent &&
-                                 verdict.kind != ViolationKind::not_deterministic &&
-                                 !purpose_.earlier && search_.has_tried_all_before(number);
-                             return explainer_.explain(
-                                 point, verdict, explainer_.crash_at(point, is_first), is_last);
-                         }});
+    const auto explain = [&](bool is_last) {
+        const bool is_first = verdict.kind != ViolationKind::not_idempotent &&
+                              verdict.kind != ViolationKind::not_deterministic &&
+                              !purpose_.earlier && search_.has_tried_all_before(number);
+        // A search that keeps going comes to a second mistake of this image by itself.
+        std::vector<Explanation> all = explainer_.explain(
+            point, verdict, explainer_.crash_at(point, is_first), is_last || limits_.keeps_going);
+        if (limits_.keeps_going) known_losses_.add(all.front().finding);
+        return all;
+    };
+    if (!limits_.keeps_going) return search_.add_failure({number, verdict, explain});
+    // No image loses a known store, so even a failure in the same words has another cause.
+    search_.add_failure({number, verdict, explain, [](const Explanation&) { return false; }});
+    search_.close(number);
 }
 
 // It takes all of the first images, and then every second, fourth and so on, in eight parts, so
@@ -171,15 +196,22 @@ void MappedExecution::crash_recovery(const MappedPoint& point) {
     const uint64_t part = 8 * report_.recoveries_crashed / options_.recovery_crashes_max;
     if (written_images_++ % (uint64_t{1} << part) != 0) return;
     if (report_.recovery_images > search_.images()) return;
+    // Such a search may end by its time before its first pass does.
+    if (limits_.keeps_going &&
+        report_.recovery_seconds * kRecoveriesInTimeLeft > search_.time().elapsed_seconds())
+        return;
     const auto begin = TimeBudget::Clock::now();
     explain::Replay token;
     token.build = model_->build();
     token.workload = model_->shape();
     token.crash_point = model_->crash_points();
     explain::Lines survived;
-    for (const auto& [line, stores] : point.lines)
-        if (point.image.line(line) != stores.durable) survived[line] = point.image.line(line);
-    token.set_lines(point.lines, survived);
+    for (const auto& [line, stores] : point.all_lines) {
+        const sim::Line value =
+            point.lines.contains(line) ? point.image.line(line) : stores.newest();
+        if (value != stores.durable) survived[line] = value;
+    }
+    token.set_lines(point.all_lines, survived);
     token.sum = explain::sum_of(memory_);
     Violation crash = explainer_.crash_at(point, false);
     crash.replay = token.text();
@@ -214,8 +246,8 @@ void MappedExecution::search_recovery(const MappedPoint& point, const Play& reco
         std::min(options.images_per_crash_point_max, kImagesInRecoveryMax);
     options.random_images = std::min(options.random_images, kRandomImagesInRecovery);
     options.violations_max -= failing_in_recoveries_;
-    MappedExecution inside(subject, options,
-                           limits_with(search_.time().left() / kRecoveriesInTimeLeft),
+    const int shares = kRecoveriesInTimeLeft * (limits_.keeps_going ? kRecoveriesInTimeLeft : 1);
+    MappedExecution inside(subject, options, limits_with(search_.time().left() / shares),
                            {"during recovery, "});
     inside.search_.run();
     inside.search_.try_fixes();
@@ -276,7 +308,7 @@ void MappedExecution::finish() {
         if (one.violation.recovery_crash_point == 0)
             earlier.add(one.finding, one.violation.crash_point);
     if (options_.fixes_max == 0 || error() || earlier.before <= 1 ||
-        search_.report().not_tried_log10 == 0)
+        search_.has_tried_all_before(UINT64_MAX))
         return;
     MappedExecution again(subject_, options_of_rerun(), limits_, {.earlier = earlier});
     again.search_.run();
@@ -344,6 +376,10 @@ Report MappedExecution::report() const {
     if (report.seconds > 0)
         report.images_per_s = static_cast<double>(report.images_distinct) / report.seconds;
     report.region_bytes = memory_.size();
+    if (turns_) {
+        report.places = turns_->places();
+        report.places_tried = turns_->places_tried(search_);
+    }
     report.recoveries = subject_.workers.recoveries();
     report.stopped = report.stopped || error() || failing_in_recoveries_ >= options_.violations_max;
     if (model_) {

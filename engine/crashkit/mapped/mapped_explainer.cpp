@@ -105,8 +105,11 @@ explain::Failure MappedExplainer::failure_of(const MappedPoint& point, const Ver
                     const auto other = judge_.judge(check);
                     return other.what + "\n" + other.digest;
                 },
-            .has_enough = [this, most = judge_.hangs() +
-                                        kHungImagesMax] { return judge_.hangs() >= most; },
+            .has_enough =
+                [this, hangs = judge_.hangs()] {
+                    return subject_.workers.time().are_enough_hangs(judge_.hangs() - hangs);
+                },
+            .hurry = [this](bool is_so) { subject_.workers.time().hurry(is_so); },
             .tries_max = explain::is_reducible(verdict.kind) ? options_.reduction_images_max : 0,
             .page_time_max =
                 kRecoveriesForAPage * std::min(options_.recovery_time_max, kLongestRecovery),
@@ -115,7 +118,8 @@ explain::Failure MappedExplainer::failure_of(const MappedPoint& point, const Ver
             .workload = point.model.shape(),
             .until = [&, this](const Store& lost) { return deadline_of(point, verdict, lost); },
             .why_none_helps = [&, this] { return why_none_helps(point, verdict); },
-            .build = point.model.build()};
+            .build = point.model.build(),
+            .all_pending = &point.lines == &point.all_lines ? nullptr : &point.all_lines};
 }
 
 // The store that is known to have come too early, for a failure in these words.
@@ -185,7 +189,7 @@ std::optional<MappedExplainer::Promise> MappedExplainer::early_line(uint64_t pri
         const std::string_view line = output.substr(begin, output.find('\n', begin) - begin);
         judge_.move_to(begin);
         if (judge_.judge(false).what.empty())
-            found = {output.size(), Deadline::of_output(printable(line))};
+            found = {output.size(), subject_.promise_of(printable(line))};
         output = output.substr(0, begin);
     }
     judge_.move_to(printed);

@@ -15,7 +15,8 @@ namespace cinnabar::crash {
 struct MappedPoint {
     const MappedModel& model;
     const std::string& where;
-    const sim::PendingLines& lines;
+    const sim::PendingLines& all_lines;
+    const sim::PendingLines& lines;  // They lack the stores that known_losses.hpp leaves out.
     sim::Image& image;
 };
 

@@ -34,6 +34,9 @@ struct MappedSubject {
     // it. Errors: io.
     std::string_view output = {};
     std::function<Result<void>(uint64_t length)> show_output = {};
+    std::function<explain::Deadline(const std::string& line)> promise_of = {};  // of that output
+    // `play` does not run the workload, so the search may call it as often as it likes.
+    bool is_recorded = false;
     std::function<void(const char* stage, const Search& search)> on_progress = {};
     // How a page shows the replay token of the violation with this index.
     std::function<std::string(const std::string& token, size_t index)> replay_text = {};

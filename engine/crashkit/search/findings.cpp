@@ -15,9 +15,12 @@ namespace cinnabar::crash {
 
 namespace {
 
-bool have_one_cause(const Explanation& one, const Explanation& other) {
+bool have_one_cause(const Explanation& one, const Explanation& other, Grouping grouping) {
     const Violation &first = one.violation, &second = other.violation;
     if (explain::is_same_cause(one.cause(), other.cause())) return true;
+    if (grouping == Grouping::by_order && one.finding.lost_store &&
+        one.finding.order.words.pattern == other.finding.order.words.pattern)
+        return true;
     if (!first.replay.empty() && first.replay == second.replay) return true;
     return one.blamed_call && one.blamed_call == other.blamed_call &&
            is_same_failure({first.kind, first.what}, second);
@@ -52,9 +55,9 @@ void Explanation::count_image_at(uint64_t point) {
     if (failing_points.insert(point).second) ++violation.crash_points;
 }
 
-size_t merge(std::vector<Explanation>& all, Explanation one) {
+size_t merge(std::vector<Explanation>& all, Explanation one, Grouping grouping) {
     const auto same = std::ranges::find_if(
-        all, [&](const Explanation& known) { return have_one_cause(known, one); });
+        all, [&](const Explanation& known) { return have_one_cause(known, one, grouping); });
     if (same == all.end()) {
         all.push_back(std::move(one));
         return all.size() - 1;

@@ -49,10 +49,14 @@ struct Explanation {
     void count_image_at(uint64_t point);
 };
 
+// What two violations with one cause have in common.
+enum class Grouping : uint8_t { by_order_and_words, by_order };
+
 // Returns the index of the violation in `all` that has the cause of `one`, which is appended if
 // there is none. Of two with one cause, the one at the earlier crash point stays. It gets the
 // counts of both.
-size_t merge(std::vector<Explanation>& all, Explanation one);
+size_t merge(std::vector<Explanation>& all, Explanation one,
+             Grouping grouping = Grouping::by_order_and_words);
 
 // Writes "violation-N" with the `ending` of an image, and the page, where the options have folders
 // for them. The page shows `replay` in place of the token. Returns the violation with their paths.

@@ -47,6 +47,9 @@ std::string Report::text() const {
     out += count_text(crash_points, "crash point") + ", " + count_text(images_distinct, "image") +
            " of " + power_text(states_log10, static_cast<double>(crash_points)) +
            " possible; not tried: " + power_text(not_tried_log10, 1) + "\n";
+    if (places > 0)
+        out += "crash points were tried at " + std::to_string(places_tried) + " of " +
+               count_text(places, "distinct place") + " in the code\n";
     if (recoveries_crashed > 0) out += "during recovery: " + inside_text(*this) + "\n";
     if (violations.empty() && !rounds.empty()) out += rounds + "\n";
     out += violations.empty() ? std::string(accepted.empty() ? "no violation" : "no new violation")
@@ -76,7 +79,9 @@ std::string Report::json() const {
         .raw("stopped", stopped ? "true" : "false")
         .add("workload_end", workload_end)
         .add("rounds", rounds)
-        .add("failing_runs", failing_runs);
+        .add("failing_runs", failing_runs)
+        .add("places", places)
+        .add("places_tried", places_tried);
     const auto json_of = [](const Violation& one) { return explain::json_of(one).text(); };
     out.raw("violations", json_array(violations, json_of));
     out.raw("accepted", json_array(accepted, json_of));

@@ -9,9 +9,10 @@ namespace cinnabar::crash {
 
 void Search::run() {
     execution_.try_likely_images();
-    for (;; ++pass_, pass_images_ = sim::next_pass(pass_images_)) {
-        has_more_ = false;
+    for (;; ++walks_) {
+        has_more_ = has_delayed_ = false;
         execution_.walk();
+        if (has_delayed_ && admits(limits_.is_first_pass_certain)) continue;
         if (!has_more_ || limits_.is_timeless || !admits(false)) break;
     }
     execution_.finish();
@@ -27,11 +28,12 @@ void Search::try_fixes() {
 }
 
 bool Search::are_enough(uint64_t failing, uint64_t hung) const {
-    return failing >= options_.violations_max || hung >= kHungImagesMax;
+    return failing >= options_.violations_max || (hung >= kHungImagesMax && !limits_.keeps_going);
 }
 
 bool Search::admits(bool is_certain) {
-    const bool is_late = !limits_.is_timeless && failing_ > 0 && time_.is_overdrawn();
+    const bool is_late = !limits_.is_timeless && failing_ > 0 &&
+                         (limits_.keeps_going ? time_.has_passed() : time_.is_overdrawn());
     if (are_enough(failing_, hung_) || (is_late && is_certain)) is_stopped_ = true;
     return !is_stopped_ && !is_late && (is_certain || has_time());
 }
@@ -41,8 +43,14 @@ Search::Progress& Search::progress_at(uint64_t point) {
     return points_[point];
 }
 
-bool Search::is_open(uint64_t point) {
-    return !progress_at(point).is_finished && admits(is_pass_certain());
+bool Search::is_open(uint64_t point, uint64_t delay) {
+    Progress& progress = progress_at(point);
+    progress.is_delayed = delay >= walks_;
+    has_delayed_ = has_delayed_ || progress.is_delayed;
+    if (progress.is_delayed) return false;
+    pass_images_ = limits_.first_pass_images;
+    for (pass_ = 1; pass_ < walks_ - delay; ++pass_) pass_images_ = sim::next_pass(pass_images_);
+    return !progress.is_finished && admits(is_pass_certain());
 }
 
 bool Search::try_image(const Point& point, bool is_certain) {
@@ -107,7 +115,7 @@ void Search::lose_recent_lines(const Point& point) {
     }
     uint64_t lines_left = pass_images_ / 2;
     for (const auto& [sequence, line] : by_last_store) {
-        if (lines_left-- == 0 || !admits(false)) return;
+        if (lines_left-- == 0 || progress_at(point.number).is_finished || !admits(false)) return;
         const sim::PendingLine& stores = point.lines.at(line);
         point.image.put(line, stores.durable);
         try_image(point, false);
@@ -145,7 +153,9 @@ std::optional<size_t> Search::explanation_of(const FailingImage& image, bool is_
     std::optional<size_t> index;
     for (Explanation& one : all) {
         one.violation.images = one.violation.crash_points = 0;
-        const size_t next = merge(found_, std::move(one));
+        const size_t next =
+            merge(found_, std::move(one),
+                  limits_.keeps_going ? Grouping::by_order : Grouping::by_order_and_words);
         // The image counts for its last mistake, and for any other that it is the first to show.
         if (index && *index >= first_new && *index != next)
             found_[*index].count_image_at(image.point);
@@ -176,7 +186,9 @@ sim::Explored Search::explored_before(uint64_t point) const {
 }
 
 bool Search::has_tried_all_before(uint64_t point) const {
-    return explored_before(point).not_tried_log10() == 0;
+    const auto before = std::span(points_).first(std::min(point, points_.size()));
+    return explored_before(point).not_tried_log10() == 0 &&
+           std::ranges::none_of(before, &Progress::is_delayed);
 }
 
 std::chrono::milliseconds Search::time_for_a_fix() const {
@@ -199,9 +211,9 @@ Report Search::report(Report base) const {
 std::string Search::progress() const {
     using explain::count_text;
     const Report counts = report();
-    const std::string pass = pass_ == 1 ? ""
-                                        : " (pass " + std::to_string(pass_) + ", " +
-                                              std::to_string(unfinished_points()) + " unfinished)";
+    const std::string pass = walks_ == 1 ? ""
+                                         : " (pass " + std::to_string(walks_) + ", " +
+                                               std::to_string(unfinished_points()) + " unfinished)";
     return count_text(counts.crash_points, "crash point") + pass + ", " +
            count_text(images_, "image") + ", " + count_text(found_.size(), "violation") + ", " +
            std::to_string(static_cast<uint64_t>(counts.seconds)) + " s";

@@ -5,6 +5,7 @@
 // decides which images are tried and when to stop, and groups the failures by cause. The
 // execution's likely images come first. Each pass then allows four times as many images at each
 // crash point, until all selected images are tried or the time is over. No image is tried twice.
+// An execution may delay a crash point, whose first pass then comes with a later one of the others.
 #pragma once
 
 #include <chrono>
@@ -18,13 +19,11 @@
 #include <vector>
 
 #include "crashkit/search/findings.hpp"
+#include "crashkit/search/recovery_time.hpp"
 #include "crashkit/search/time_budget.hpp"
 #include "crashkit/sim/budget.hpp"
 
 namespace cinnabar::crash {
-
-// Each hung image takes all the time that a recovery may have.
-inline constexpr uint64_t kHungImagesMax = 3;
 
 // One run of a program, live or recorded. It owns the Search that calls it.
 class Execution {
@@ -47,6 +46,8 @@ struct SearchLimits {
     bool is_timeless = false;               // There is one pass, however long it takes.
     uint64_t first_pass_images = sim::kFirstPassImages;
     bool is_first_pass_certain = false;
+    // Hangs do not end the search. After a violation, the time budget covers its reductions too.
+    bool keeps_going = false;
     const Violation* target = nullptr;  // If it is set, no other failure is explained.
 };
 
@@ -81,7 +82,11 @@ class Search {
 
     // For the execution.
     bool admits(bool is_certain);  // A certain image that is refused marks the report as stopped.
-    bool is_open(uint64_t point);
+    // It precedes the work at each crash point. The point is left out of the first `delay` walks.
+    bool is_open(uint64_t point, uint64_t delay = 0);
+    // The first ends the work at a point, and the second lets it begin anew with other lines.
+    void close(uint64_t point) { progress_at(point).is_finished = true; }
+    void reopen(uint64_t point) { progress_at(point).is_finished = false; }
     bool try_image(const Point& point, bool is_certain);  // Returns false if it was tried before.
     // Tries this pass's images of each of the `subsets` of the lines, and then of all lines.
     void deepen(const Point& point, std::span<const sim::PendingLines> subsets = {});
@@ -98,9 +103,12 @@ class Search {
 
     std::vector<Explanation>& found() { return found_; }
     const std::string& other_failure() const { return other_failure_; }  // the first non-target
-    uint64_t pass() const { return pass_; }
+    uint64_t walks() const { return walks_; }
+    uint64_t pass() const { return pass_; }  // of the open crash point
     uint64_t images() const { return images_; }
-    uint64_t images_at(uint64_t point) { return progress_at(point).images; }
+    uint64_t images_at(uint64_t point) const {
+        return point < points_.size() ? points_[point].images : 0;
+    }
     uint64_t unfinished_points() const;
     bool has_tried_all_before(uint64_t point) const;
     bool has_time() const { return limits_.is_timeless || time_.left().count() > 0; }
@@ -116,6 +124,7 @@ class Search {
         uint64_t images = 0;
         double states_log10 = 0;
         bool is_finished = false;
+        bool is_delayed = false;
     };
 
     Progress& progress_at(uint64_t point);
@@ -130,9 +139,11 @@ class Search {
     TimeBudget time_;
     std::chrono::milliseconds time_to_find_{0};
     std::vector<Progress> points_;
+    uint64_t walks_ = 1;
     uint64_t pass_ = 1;
     uint64_t pass_images_ = limits_.first_pass_images;
-    bool has_more_ = false;  // This pass has left selected images for the next.
+    bool has_more_ = false;     // This pass has left selected images for the next.
+    bool has_delayed_ = false;  // This walk has left out a crash point before its first pass.
     bool is_stopped_ = false;
     uint64_t images_ = 0;
     uint64_t repeated_ = 0;

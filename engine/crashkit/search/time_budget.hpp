@@ -37,6 +37,11 @@ class TimeBudget {
         return rounded(std::max(certain_ + optional_, explaining_ / 2)) >
                (time_max_.count() > 0 ? time_max_ : kLongestByDefault);
     }
+    // The same, with all the time since the search began.
+    bool has_passed() const {
+        return rounded(Clock::now() - begin_) >
+               (time_max_.count() > 0 ? time_max_ : kLongestByDefault);
+    }
     double elapsed_seconds() const {
         return std::chrono::duration<double>(Clock::now() - begin_).count();
     }

@@ -261,8 +261,8 @@ struct Violation {
     // The smallest image that was found to fail so at this crash point, for image_of.
     std::string replay;
     // Its lines of the region, with the call that stored there: what has to be lost where all else
-    // survives, and what has to survive where all else is lost. Recoveries that hang, or are not
-    // deterministic, are not reduced: `lost` names all that the image misses.
+    // survives, and what has to survive where all else is lost. A recovery that is not
+    // deterministic is not reduced: `lost` names all that the image misses.
     std::string lost;
     std::string survived;
     std::string order;  // of the two calls: which one has to be durable before which
@@ -329,6 +329,10 @@ struct Report {
     // the entries that have matched none. Neither affects clean().
     std::vector<Violation> accepted;
     std::vector<std::string> unmatched;
+    // Set by a directory test and by `cinnabar crash run`: at how many distinct places in the code
+    // the workload has crash points, and at how many of those an image was tried.
+    uint64_t places = 0;
+    uint64_t places_tried = 0;
 
     bool clean() const { return violations.empty(); }
     std::string text() const;  // for people, several lines

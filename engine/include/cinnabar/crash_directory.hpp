@@ -87,6 +87,9 @@ struct DirectoryOptions {
     // text. They go to Report::accepted, and end no search. An entry that would match every
     // violation is ignored, with a remark.
     std::vector<std::string> accepted = {};
+    // Recoveries that hang do not end the search. Once it has found a violation, it ends when
+    // search_time_max has passed in all, or at search.violations_max, which should be raised too.
+    bool keeps_going = false;
 };
 
 // Runs test.workload in a traced process, and leaves the directory as its first run does. The

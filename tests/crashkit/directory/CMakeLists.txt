@@ -1,5 +1,5 @@
 # Crash tests of directories.
-cinnabar_tests_start(cinnabar_program)
+cinnabar_tests_start(cinnabar_program example_store_shell)
 
 if(NOT TARGET cinnabar_crash_directory)
     return()
@@ -22,8 +22,12 @@ if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
                  "STATIC_WRITER=$<TARGET_FILE:static_writer>"
                  "WITHOUT_CALL=$<TARGET_FILE:without_call>"
                  "LOST_FSYNC=$<TARGET_FILE:lost_fsync>" PYTHONPATH=${cinnabar_SOURCE_DIR}/tests)
+    if(TARGET example_store_shell)
+        list(APPEND programs "STORE_SHELL=$<TARGET_FILE:example_store_shell>")
+    endif()
     foreach(part advice attributes command continuous environment failing_calls kernel_rules limits
-                 own_backups own_pools power_failures real_programs replies restarts search servers)
+                 operations own_backups own_pools power_failures real_programs replies restarts
+                 search servers)
         add_test(NAME directory.${part}
                  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${part}_test.py)
         set_tests_properties(directory.${part} PROPERTIES LABELS crash TIMEOUT 3600

@@ -123,7 +123,8 @@ Result<void> begin_junit(const command::RunRequest& verb) {
     };
     std::error_code ignored;
     if (path == "-" || path == "--" || std::filesystem::is_other(path, ignored) ||
-        is_same(verb.file) || is_same(verb.json_file) || is_same(verb.accepted_file))
+        is_same(verb.file) || is_same(verb.json_file) || is_same(verb.accepted_file) ||
+        is_same(verb.operations_file) || is_same(verb.queries_file))
         return fail(Errc::invalid_argument, "--junit: name a regular file of its own");
     crash::Report unfinished;
     unfinished.workload_end = "there is no verdict; see the standard error of cinnabar";
@@ -148,10 +149,15 @@ command::Progress new_progress() {
 }
 
 // Adds what the options themselves do not set.
-void complete(command::RunRequest& verb, bool has_image_limit) {
-    crash::Options& search = verb.options.search;
-    if (verb.options.completes_rounds && !has_image_limit)
+void complete(command::RunRequest& verb, const CLI::App& app) {
+    crash::DirectoryOptions& options = verb.options;
+    crash::Options& search = options.search;
+    if (options.completes_rounds && app.count("--images") == 0)
         search.images_per_crash_point_max = UINT32_MAX;
+    const crash::FailingCalls& calls = options.failing_calls;
+    options.keeps_going = calls.keeps_going && !calls.any() && !calls.restarts;
+    if (options.keeps_going && app.count("--violations") == 0) search.violations_max = UINT64_MAX;
+    if (options.keeps_going && app.count("--fixes") == 0) search.fixes_max = 0;
     // The workload may go elsewhere.
     for (std::string* path : {&verb.file, &verb.directory, &search.image_folder,
                               &search.page_folder, &verb.replayed_file})
@@ -162,6 +168,12 @@ void complete(command::RunRequest& verb, bool has_image_limit) {
 }
 
 ExitCode crash_run(const command::RunRequest& verb) {
+    if (verb.recover_command.empty() && verb.operations_file.empty())
+        return end_with(Error{Errc::invalid_argument,
+                              "--recover-cmd is required, or --operations; see --help",
+                              {},
+                              {}},
+                        false);
     const os::Interruption interruption;
     remove_old_report(verb);
     if (const auto begun = begin_junit(verb); !begun) return end_with(begun.error(), false);
@@ -187,6 +199,13 @@ ExitCode crash_run(const command::RunRequest& verb) {
         say("the image is in '" + verb.replayed_file + "'");
         return ExitCode::ok;
     }
+    for (const std::string& input : {verb.operations_file, verb.queries_file})
+        if (std::error_code ignored; std::filesystem::equivalent(input, verb.json_file, ignored))
+            return end_with(Error{Errc::invalid_argument,
+                                  "--json: '" + input + "' is an input; choose another name",
+                                  {},
+                                  {}},
+                            false);
     if (const auto ok = check_results(verb.json_file); !ok) return end_with(ok.error(), false);
     const auto report = is_file ? command::test_file(verb) : command::test_directory(verb);
     return report ? deliver(verb, *report) : end_with(report.error(), false);
@@ -198,7 +217,9 @@ constexpr const char* kMore =
     "  cinnabar crash run --dir db --image-dir images \\\n"
     "      --recover-cmd ./check -- ./writer db\n"
     "  cinnabar crash run --file pool --image-dir images \\\n"
-    "      --recover-cmd ./check -- ./writer pool\n\n"
+    "      --recover-cmd ./check -- ./writer pool\n"
+    "  cinnabar crash run --dir db --image-dir images \\\n"
+    "      --operations changes.sql --queries dump.sql -- sqlite3 db/test.db\n\n"
     "How it works:\n"
     "--dir traces the system calls of any program that writes files. --file follows one mapped\n"
     "file down to its cache lines, for persistent memory. There is a crash point before each\n"
@@ -210,6 +231,8 @@ constexpr const char* kMore =
     "python3 -u).\n\n"
     "This command exits with 8 if it finds a violation, and with 1 if the workload does something\n"
     "that is not modelled, which the report calls misuse.\n\n"
+    "With --operations there is no CMD. The workload is started on each image, and gets the lines\n"
+    "after the one in flight. It must answer as without a crash, with that line or without it.\n\n"
     "Exit codes of CMD:\n"
     "  0      The image recovered correctly.\n"
     "  1      Violation; the output of CMD describes it.\n"
@@ -334,8 +357,8 @@ void add_directory_options(CLI::App& app, command::RunRequest& verb, CLI::Option
         ->check(needs_runs)
         ->check(number_from(1));
     app.add_flag("--keep-going", calls.keeps_going,
-                 "Go on with --fail and --restart after a violation, and report each cause once")
-        ->check(needs_runs);
+                 "Go on after a violation until --seconds are over, and report each cause once; "
+                 "with --fail or --restart, go on with their runs instead");
     app.add_flag("--complete", verb.options.completes_rounds,
                  "Complete the rounds of the search however long that takes, so that the verdict "
                  "is the same on every machine")
@@ -357,6 +380,26 @@ void add_directory_options(CLI::App& app, command::RunRequest& verb, CLI::Option
         ->excludes(printed_only);
 }
 
+// How an image is checked.
+void add_check_options(CLI::App& app, command::RunRequest& verb) {
+    auto* checker = app.add_option("--recover-cmd", verb.recover_command,
+                                   "Shell command that recovers and checks one crash image")
+                        ->check(not_empty())
+                        ->type_name("CMD");
+    auto* operations =
+        app.add_option("--operations", verb.operations_file,
+                       "Instead of --recover-cmd: feed the workload these lines, and compare its "
+                       "answers after a crash with those without one")
+            ->excludes(checker, "--fail", "--restart", "--recorded")
+            ->check(not_empty())
+            ->type_name("FILE");
+    app.add_option("--queries", verb.queries_file,
+                   "Further lines for the workload, after its operations, that print its data")
+        ->needs(operations)
+        ->check(not_empty())
+        ->type_name("FILE");
+}
+
 }  // namespace
 
 void add_crash_run(CLI::App& program, Chosen& chosen) {
@@ -372,11 +415,7 @@ void add_crash_run(CLI::App& program, Chosen& chosen) {
         ->required()
         ->check(not_empty())
         ->type_name("DIR");
-    app->add_option("--recover-cmd", verb->recover_command,
-                    "Shell command that recovers and checks one crash image")
-        ->required()
-        ->check(not_empty())
-        ->type_name("CMD");
+    add_check_options(*app, *verb);
     add_search_options(*app, verb->options);
     app->get_option("--complete")->excludes("--seconds");
     add_time_option<std::chrono::milliseconds>(*app, "--milliseconds", search.recovery_time_max,
@@ -419,7 +458,7 @@ void add_crash_run(CLI::App& program, Chosen& chosen) {
     app->add_option("workload", verb->workload, "The program to test and its arguments, after '--'")
         ->type_name("WORKLOAD");
     run_when_chosen(*app, chosen, [verb, app] {
-        complete(*verb, app->count("--images") != 0);
+        complete(*verb, *app);
         return crash_run(*verb);
     });
 }

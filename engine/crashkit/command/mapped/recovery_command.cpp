@@ -44,31 +44,31 @@ class Unmoved {
     std::array<sighandler_t, kSignals.size()> before_ = {};
 };
 
-// Once; how many bytes.
-ssize_t read_into(std::string& text, int file, size_t bytes_max) {
+// It reads once, and returns how many bytes. The text stops growing at `kept_max`.
+ssize_t read_into(std::string& text, size_t kept_max, int file, size_t bytes_max) {
     std::array<char, 4096> bytes = {};
     const ssize_t length =
         TEMP_FAILURE_RETRY(::read(file, bytes.data(), std::min(bytes.size(), bytes_max)));
-    if (length > 0 && text.size() < RecoveryEnd::kSaidMax)
+    if (length > 0 && text.size() < kept_max)
         text.append(bytes.data(), static_cast<size_t>(length));
     return length;
 }
 
 // The first words of what it says; the rest is read, so that it does not wait for us. Once it has
 // ended, what has been said by then: a process that it leaves behind may hold its output open.
-std::string said_by(pid_t command, int file) {
+std::string said_by(pid_t command, int file, size_t kept_max) {
     std::string text;
     const int end = static_cast<int>(::syscall(SYS_pidfd_open, command, 0));
     std::array<pollfd, 2> both{{{file, POLLIN, 0}, {end, POLLIN, 0}}};
     bool is_open = true;
     while (is_open && both[1].revents == 0) {
         TEMP_FAILURE_RETRY(::poll(both.data(), both.size(), -1));
-        if (both[0].revents != 0) is_open = read_into(text, file, SIZE_MAX) > 0;
+        if (both[0].revents != 0) is_open = read_into(text, kept_max, file, SIZE_MAX) > 0;
     }
     int there = 0;
     if (::ioctl(file, FIONREAD, &there) != 0) there = 0;
     for (ssize_t length = 1; there > 0 && length > 0; there -= static_cast<int>(length))
-        length = read_into(text, file, static_cast<size_t>(there));
+        length = read_into(text, kept_max, file, static_cast<size_t>(there));
     ::close(end);
     return text;
 }
@@ -139,18 +139,25 @@ void* shared_memory(size_t bytes) {
 struct RecoveryCommand::Shared {
     bool has_opened_an_image = false;
     int status = 0;
-    size_t said_bytes = 0;
-    std::array<char, RecoveryEnd::kSaidMax> said = {};
+    size_t said_bytes = 0;  // They follow this structure.
 };
 
-RecoveryCommand::RecoveryCommand(std::string line, Notes notes, std::string environment)
-    : line_(std::move(line)),
+RecoveryCommand::RecoveryCommand(const Commands& commands, Notes notes, std::string environment)
+    : commands_(commands),
       notes_(std::move(notes)),
       environment_(std::move(environment)),
-      shared_(new (shared_memory(sizeof(Shared))) Shared) {}
+      shared_(new (shared_memory(shared_bytes())) Shared) {}
 
 RecoveryCommand::~RecoveryCommand() {
-    ::munmap(shared_, sizeof(Shared));
+    ::munmap(shared_, shared_bytes());
+}
+
+size_t RecoveryCommand::shared_bytes() const {
+    return sizeof(Shared) + commands_.said_bytes_max();
+}
+
+char* RecoveryCommand::said() const {
+    return reinterpret_cast<char*>(shared_ + 1);
 }
 
 Result<void> RecoveryCommand::set_input(std::string_view input) {
@@ -164,41 +171,48 @@ Result<void> RecoveryCommand::set_input(std::string_view input) {
     return {};
 }
 
-void RecoveryCommand::become(const std::string& image, int output) const {
+int RecoveryCommand::prepare_child() const {
     ::prctl(PR_SET_PDEATHSIG, SIGKILL);  // with the worker, where that one is killed
     add_to_environment(environment_);
-    become_recovery(line_, image, ::open(notes_.path_of(kInput).c_str(), O_RDONLY | O_CLOEXEC),
-                    output);
+    return ::open(notes_.path_of(kInput).c_str(), O_RDONLY | O_CLOEXEC);
+}
+
+void RecoveryCommand::become(const std::string& image, int output) const {
+    commands_.become_recovery(image, prepare_child(), output);
+}
+
+void RecoveryCommand::become_repair(const std::string& image, int output) const {
+    commands_.become_repair(image, prepare_child(), output);
 }
 
 std::string RecoveryCommand::run(const std::string& image) const {
-    int said[2] = {};
-    if (::pipe2(said, O_CLOEXEC) != 0)
+    int ends[2] = {};
+    if (::pipe2(ends, O_CLOEXEC) != 0)
         throw Unavailable("cannot create a pipe to the recovery command");
     const Unmoved unmoved;
     const OpenWatch opened(shared_->has_opened_an_image, image);
     const pid_t child = ::fork();
     if (child == 0) {
         unmoved.end();
-        become(image, said[1]);
+        become(image, ends[1]);
     }
-    ::close(said[1]);
+    ::close(ends[1]);
     if (child < 0) throw Unavailable("cannot start the recovery command");
-    const std::string text = said_by(child, said[0]);
-    ::close(said[0]);
+    const std::string text = said_by(child, ends[0], commands_.said_bytes_max());
+    ::close(ends[0]);
     int status = 0;
     if (::waitpid(child, &status, 0) != child)
         throw Unavailable("cannot wait for the recovery command");
     shared_->status = status;
-    shared_->said_bytes = text.copy(shared_->said.data(), shared_->said.size());
-    return last_end().text();
+    shared_->said_bytes = text.copy(said(), commands_.said_bytes_max());
+    return commands_.digest_of(last_output());
 }
 
-RecoveryEnd RecoveryCommand::last_end() const {
+RecoveryOutput RecoveryCommand::last_output() const {
     const int status = shared_->status;
     return {WIFSIGNALED(status),
             WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status),
-            {shared_->said.data(), shared_->said_bytes}};
+            {said(), shared_->said_bytes}};
 }
 
 bool RecoveryCommand::has_opened_an_image() const {

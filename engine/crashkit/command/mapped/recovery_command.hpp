@@ -1,5 +1,5 @@
-// The recovery of `cinnabar crash run --file`: a shell command that gets the path of an image as
-// its last argument, and what has been acknowledged as its standard input.
+// The recovery of `cinnabar crash run --file`: a process that gets the path of an image, and what
+// has been acknowledged.
 #pragma once
 
 #include <cstdint>
@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "cinnabar/result.hpp"
-#include "crashkit/command/launcher.hpp"
+#include "crashkit/command/commands.hpp"
 #include "crashkit/mapped/record/notes.hpp"
 
 namespace cinnabar::crash::command {
@@ -17,26 +17,31 @@ namespace cinnabar::crash::command {
 class RecoveryCommand {
   public:
     // The command gets the variables of `environment` too, each followed by a zero byte.
-    RecoveryCommand(std::string line, Notes notes, std::string environment);
+    RecoveryCommand(const Commands& commands, Notes notes, std::string environment);
     RecoveryCommand(const RecoveryCommand&) = delete;
     RecoveryCommand& operator=(const RecoveryCommand&) = delete;
     ~RecoveryCommand();
 
     // Each input is a prefix of one text. Errors: io.
     Result<void> set_input(std::string_view input);
-    bool has_input() const { return input_bytes_ > 0; }
-    // Returns the text of its end. Throws Unavailable.
+    size_t input_bytes() const { return input_bytes_; }
+    // Returns its digest. Throws Unavailable.
     std::string run(const std::string& image) const;
-    RecoveryEnd last_end() const;  // Of the last run() in any process.
+    RecoveryOutput last_output() const;  // Of the last run() in any process.
     bool has_opened_an_image() const;
 
-    // In a child: becomes the command, with its output into that descriptor.
-    [[noreturn]] void become(const std::string& image, int output) const;
+    // These run in a child, and do not return. The output goes to that descriptor.
+    void become(const std::string& image, int output) const;
+    void become_repair(const std::string& image, int output) const;
 
   private:
     struct Shared;
 
-    const std::string line_;
+    int prepare_child() const;  // Returns the input.
+    size_t shared_bytes() const;
+    char* said() const;
+
+    const Commands& commands_;
     const Notes notes_;
     const std::string environment_;
     Shared* const shared_;

@@ -63,12 +63,14 @@ void clear(const Notes& notes) {
 // The workload's recording and the recovery command, as the subject of a test.
 class CommandTest {
   public:
-    CommandTest(const RunRequest& request, const MappedRecording& recording)
-        : request_(request), recording_(recording) {
+    CommandTest(const RunRequest& request, Commands& commands, const MappedRecording& recording)
+        : request_(request), commands_(commands), recording_(recording) {
+        options_.recovery_time_max += commands.time_for_workload();
+        if (commands.recovery_continues_workload()) workers_->expect_no_idempotence();
         // Processes that recoveries leave behind become children of this one.
         workers_->go_on_while([this] {
             while (::waitpid(-1, nullptr, WNOHANG) > 0) continue;
-            return os::Interruption::signals_so_far() == earlier_signals_ &&
+            return !error_ && os::Interruption::signals_so_far() == earlier_signals_ &&
                    (earlier_signals_ == 0 ||
                     TimeBudget::Clock::now() < began_ + kSearchAfterSignal);
         });
@@ -81,6 +83,9 @@ class CommandTest {
     CommandTest(const CommandTest&) = delete;
     CommandTest& operator=(const CommandTest&) = delete;
 
+    const Options& options() const { return options_; }
+    // What has kept a recovery from being judged, and so has ended the search.
+    const std::optional<Error>& error() const { return error_; }
     bool has_refused_all() const { return has_refused_ && accepted_at_ == kNever; }
 
     bool is_failure_to_run(const Violation& violation) const {
@@ -94,6 +99,7 @@ class CommandTest {
                 "limit: the recovery command does not see these paths as they were at the crash, "
                 "because it changes them too, or they are not regular files"))
             report.remarks.push_back(*remark);
+        commands_.add_remarks(report);
         if (!report.clean() || report.stopped || report.recoveries == 0) return;
         if (has_refused_)
             report.remarks.push_back(
@@ -115,7 +121,7 @@ class CommandTest {
         return MappedSubject{
             .play = [this](const Sink& sink) { return play(sink); },
             .workers = *workers_,
-            .check = [this](auto, auto&) { return verdict_on(command_.last_end()); },
+            .check = [this](auto, auto&) { return verdict_on_last_recovery(); },
             .history = history_,
             .record_recovery = [this](auto image, Domain) { return record_recovery(image); },
             .output = recording_.output(),
@@ -124,6 +130,7 @@ class CommandTest {
                     return command_.set_input({recording_.output().data(), length})
                         .and_then([this] { return side_files_.show(date_); });
                 },
+            .promise_of = [this](auto& line) { return commands_.promise_of(line); },
             .replay_text = [this](auto& token,
                                   size_t index) { return request_.command_of(token, index); }};
     }
@@ -133,12 +140,19 @@ class CommandTest {
 
     // A side file may also describe a pool that is still being created. So its change forbids a
     // refusal only if the command has accepted an image from before that change.
-    std::string verdict_on(const RecoveryEnd& end) {
+    std::string verdict_on_last_recovery() {
+        const std::string_view printed(recording_.output().data(), command_.input_bytes());
+        const auto judged = commands_.judge(command_.last_output(), printed);
+        if (!judged) {
+            error_ = judged.error();
+            return {};
+        }
+        const RecoveryEnd& end = *judged;
         if (end.accepts()) accepted_at_ = std::min(accepted_at_, date_);
         has_refused_ = has_refused_ || end.refuses();
         const auto change = changes_.upper_bound(accepted_at_);
         const bool is_acknowledged =
-            command_.has_input() || (change != changes_.end() && *change <= date_);
+            !printed.empty() || (change != changes_.end() && *change <= date_);
         std::string what = end.verdict(is_acknowledged, options_.recovery_memory_bytes_max);
         if (end.could_not_run()) failures_to_run_.insert(what);
         return what;
@@ -190,16 +204,19 @@ class CommandTest {
         if (const auto written = explain::write_file(path, image); !written)
             return fail(written.error());
         const auto ending = record(
-            request_, {
-                          .become = [&] { command_.become(path, ::open("/dev/null", O_WRONLY)); },
-                          .file = path,
-                          .notes = notes,
-                          .time_max = 4 * options_.recovery_time_max + std::chrono::seconds(20),
-                      });
+            request_,
+            {
+                .become = [&] { command_.become_repair(path, ::open("/dev/null", O_WRONLY)); },
+                .file = path,
+                .notes = notes,
+                .time_max = 4 * options_.recovery_time_max + std::chrono::seconds(20),
+            });
         ::unlink(path.c_str());
         if (!ending) return fail(ending.error());
         const auto recording = std::make_shared<MappedRecording>(notes);
         if (os::Interruption::has_come()) return fail(Errc::io, "");
+        if (!recording->exists() && commands_.recovery_continues_workload())
+            return fail(Errc::not_found, "");  // It was the operations that stored to the image.
         if (!recording->exists()) return [](const Sink&) { return Result<void>(); };
         if (const auto whole = recording->check_complete(); !whole) return fail(whole.error());
         const NoteList& noted = recording->notes();
@@ -223,6 +240,7 @@ class CommandTest {
     }
 
     const RunRequest& request_;
+    Commands& commands_;
     const MappedRecording& recording_;
     const int earlier_signals_ = os::Interruption::signals_so_far();
     const TimeBudget::Clock::time_point began_ = TimeBudget::Clock::now();
@@ -232,10 +250,11 @@ class CommandTest {
     uint64_t accepted_at_ = kNever;  // The earliest date with an image that was accepted.
     bool has_refused_ = false;
     std::set<std::string> failures_to_run_;
+    std::optional<Error> error_;
     const os::LeftoverProcesses descendants_;
-    RecoveryCommand command_{request_.recover_command, request_.notes(),
+    RecoveryCommand command_{commands_, request_.notes(),
                              recording_.notes().last(Note::Kind::environment)};
-    const Options& options_ = request_.options.search;
+    Options options_ = request_.options.search;
     const Test test_{.recover_file = [this](auto& image) { return command_.run(image); }};
     const History history_;
     std::optional<Workers> workers_{std::in_place, test_, options_};
@@ -278,7 +297,8 @@ Result<void> undo_first_attempt(const RunRequest& request, const FileBefore& bef
 }
 
 // Returns how the workload has ended, if not well.
-Result<std::string> record_workload(const RunRequest& request, const FileBefore& before) {
+Result<std::string> record_workload(const RunRequest& request, const Commands& commands,
+                                    const FileBefore& before) {
     const Notes notes = request.notes();
     const auto become = [&] {
         const int output =
@@ -288,7 +308,7 @@ Result<std::string> record_workload(const RunRequest& request, const FileBefore&
             std::perror("cinnabar: cannot record the workload's output");
             ::_exit(126);
         }
-        execute(request.workload);
+        commands.become_workload();
     };
     Recorded program{.become = become,
                      .file = request.file,
@@ -347,12 +367,12 @@ Result<void> check_recorded(const RunRequest& request, const Result<std::string>
                     "--dir tests programs that use write");
 }
 
-Result<Report> search(const RunRequest& request, const MappedRecording& recording,
-                      bool& blames_untraced_store) {
+Result<Report> search(const RunRequest& request, Commands& commands,
+                      const MappedRecording& recording, bool& blames_untraced_store) {
     if (os::Interruption::has_come())
         request.say("searching what was recorded, for up to " +
                     std::to_string(kSearchAfterSignal.count()) + " s; another signal ends that");
-    CommandTest test(request, recording);
+    CommandTest test(request, commands, recording);
     auto subject = test.start();
     if (!subject) return fail(subject.error());
     const Progress progress = request.new_progress();
@@ -363,13 +383,16 @@ Result<Report> search(const RunRequest& request, const MappedRecording& recordin
         shown = now;
         progress(stage + search.progress());
     };
+    subject->is_recorded = true;
     subject->on_finding = [&](const explain::Finding& finding) {
         blames_untraced_store = blames_untraced_store || finding.loses_untraced_store;
     };
     const auto time = request.options.search_time_max;
-    auto report = test_mapped(
-        *subject, request.options.search,
-        {.time_max = time.count() == 0 ? kMappedSearchTime : time, .is_first_pass_certain = true});
+    auto report = test_mapped(*subject, test.options(),
+                              {.time_max = time.count() == 0 ? kMappedSearchTime : time,
+                               .is_first_pass_certain = true,
+                               .keeps_going = request.options.keeps_going});
+    if (test.error() && !os::Interruption::has_come()) return fail(*test.error());
     if (!report) return report;
     for (const Violation& violation : report->violations)
         if (test.is_failure_to_run(violation))
@@ -468,9 +491,11 @@ Result<Report> test_file(const RunRequest& request) {
     if (const auto begun = begin_run(request); !begun) return fail(begun.error());
     FileBefore::forget(request.before_folder());
     remove_violations(request);
+    const auto commands = commands_of(request);
+    if (!commands) return fail(commands.error());
     const FileBefore before(request.file);
     const SideFiles side_files(request.file);
-    const auto ending = record_workload(request, before);
+    const auto ending = record_workload(request, **commands, before);
     const MappedRecording recording(request.notes());
     if (const auto usable = check_recorded(request, ending, recording); !usable)
         return fail(usable.error());
@@ -478,7 +503,7 @@ Result<Report> test_file(const RunRequest& request) {
     const auto no_verdict = reason_for_no_verdict(recording.notes());
     bool blames_untraced_store = false;
     auto report = no_verdict ? report_without_verdict(*no_verdict)
-                             : search(request, recording, blames_untraced_store);
+                             : search(request, **commands, recording, blames_untraced_store);
     if (!report) return report;
     if (const std::string unseen = recording.notes().last(Note::Kind::unseen);
         !unseen.empty() && !no_verdict) {
@@ -518,10 +543,12 @@ Result<void> replay_file(const RunRequest& request) {
     const auto kept = FileBefore::kept_in(request.before_folder(), request.file);
     if (!kept) return fail(kept.error());
     if (auto back = *kept ? (*kept)->put_back() : Result<void>(); !back) return back;
-    const auto ending = record_workload(request, FileBefore(request.file));
+    const auto commands = commands_of(request);
+    if (!commands) return fail(commands.error());
+    const auto ending = record_workload(request, **commands, FileBefore(request.file));
     const MappedRecording recording(request.notes());
     if (auto usable = check_recorded(request, ending, recording); !usable) return usable;
-    CommandTest test(request, recording);
+    CommandTest test(request, **commands, recording);
     const auto subject = test.start();
     if (!subject) return fail(subject.error());
     const auto image = replay_mapped(*subject, request.replay);

@@ -44,8 +44,11 @@ Recoveries::Key Recoveries::key_of(const DirectoryState& state, std::string_view
 }
 
 void Recoveries::prepare(const DirectoryState& state, std::string_view printed) {
-    if (Run& run = known_[key_of(state, printed)].first; !run.is_started)
-        start(run, state, printed);
+    Run& run = known_[key_of(state, printed)].first;
+    const bool was_hurried = run.outcome != nullptr && run.time_max < time_.limit() &&
+                             run.outcome->first.kind == Ending::Kind::timed_out;
+    if (was_hurried) run = {};
+    if (!run.is_started) start(run, state, printed);
 }
 
 Verdict Recoveries::judge(const DirectoryState& state, std::string_view printed, bool confirms) {
@@ -106,7 +109,9 @@ void Recoveries::start(Run& run, const DirectoryState& state, std::string_view p
             "the system does not let the images keep the " + refused +
             " of the directory's files; run as root, with an image directory on the same "
             "kind of file system");
-    slot.worker.channel().send(printed);
+    run.time_max = time_.limit();
+    run.began = std::chrono::steady_clock::now();
+    request_recovery(slot.worker, printed, run.time_max);
     slot.run = &run;
     run.is_started = true;
     if (++running_ == 1) return;
@@ -141,6 +146,8 @@ void Recoveries::finish_one() {
     Run& run = *std::exchange(slot.run, nullptr);
     --running_;
     ++count_;
+    if (recovered.ending.kind == Ending::Kind::exited)
+        time_.note_end(std::chrono::steady_clock::now() - run.began);
     run.outcome = &*outcomes_.emplace(recovered.ending, std::move(recovered.said)).first;
     run.found_address_in_use = recovered.found_address_in_use;
     for (const std::string& pattern : recovered.changes.patterns)
@@ -184,8 +191,7 @@ std::optional<std::string> Recoveries::failure_without_a_crash() {
 Verdict Recoveries::verdict_on(const Outcome& outcome, std::string_view printed) {
     if (outcome.first.kind == Ending::Kind::timed_out)
         return {ViolationKind::hung,
-                "recovery did not finish within " +
-                    std::to_string(context_.options.search.recovery_time_max.count()) + " ms"};
+                "recovery did not finish within " + std::to_string(time_.limit().count()) + " ms"};
     if (outcome.second.size() > kDigestBytesMax)
         return {ViolationKind::threw,
                 "the output of the recovery exceeds " + size_text(kDigestBytesMax)};

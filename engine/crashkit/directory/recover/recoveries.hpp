@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "crashkit/directory/recover/recovery_worker.hpp"
+#include "crashkit/search/recovery_time.hpp"
 
 namespace cinnabar::crash::directory {
 
@@ -37,6 +38,7 @@ class Recoveries {
     std::optional<std::string> failure_without_a_crash();
     bool may_refuse();
 
+    RecoveryTime& time() { return time_; }
     size_t jobs() const { return jobs_; }
     uint64_t count() const { return count_; }
     bool has_opened_an_image() const { return has_opened_; }
@@ -51,6 +53,8 @@ class Recoveries {
         bool is_alone = true;
         bool found_address_in_use = false;
         uint64_t pattern_of_changes = 0;
+        std::chrono::milliseconds time_max{0};
+        std::chrono::steady_clock::time_point began = {};
     };
     struct Known {
         Run first;
@@ -81,6 +85,7 @@ class Recoveries {
     Subject& subject_;
     const uint32_t jobs_;
     std::optional<bool> may_refuse_;
+    RecoveryTime time_{context_.options.search};
     Reaper reaper_;
     std::list<Slot> slots_;
     size_t running_ = 0;

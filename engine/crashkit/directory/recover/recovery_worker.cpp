@@ -103,20 +103,23 @@ class RecoveryWatch final : public Observer {
 void serve(const Context& context, const Recording& recording, Subject& subject, uint32_t slot,
            const Filter& filter, const os::Channel& driver) {
     const std::string image = image_path(context.places, slot);
-    while (const auto printed = driver.receive()) {
+    while (const auto request = driver.receive()) {
+        FieldReader fields{*request};
+        const std::chrono::milliseconds time_max(fields.next<int64_t>());
+        const std::string_view printed = fields.bytes;
         RecoveryWatch watch(context.places.directory, recording, image);
         const auto recover = [&](int output) {
-            return run_recovery(context, subject, slot, *printed, output);
+            confine_recovery(context, slot);
+            return subject.recover(image, printed, output);
         };
         driver.send(packed(caught_any([&] {
-            watch.recovered.ending =
-                context.tracer.run({.body = recover,
-                                    .watched = image,
-                                    .filter = filter,
-                                    .time_max = context.options.search.recovery_time_max,
-                                    .goes_on = [] { return true; },
-                                    .follows_power_failure = true},
-                                   watch);
+            watch.recovered.ending = context.tracer.run({.body = recover,
+                                                         .watched = image,
+                                                         .filter = filter,
+                                                         .time_max = time_max,
+                                                         .goes_on = [] { return true; },
+                                                         .follows_power_failure = true},
+                                                        watch);
             return std::move(watch.recovered);
         })));
     }
@@ -128,14 +131,12 @@ std::string image_path(const Places& places, uint32_t slot) {
     return joined(places.work, slot == 0 ? "image" : "image-" + std::to_string(slot));
 }
 
-int run_recovery(const Context& context, Subject& subject, uint32_t slot, std::string_view printed,
-                 int output) {
+void confine_recovery(const Context& context, uint32_t slot) {
     ::setpgid(0, 0);  // A signal from the terminal must not look like a failure of the recovery.
     os::confine_worker();
     // Go, Java and LMDB reserve far more address space than they use.
     os::limit_memory(os::Memory::data, context.options.search.recovery_memory_bytes_max);
     ::setenv("CINNABAR_SLOT", std::to_string(slot).c_str(), 1);
-    return subject.recover(image_path(context.places, slot), printed, output);
 }
 
 os::WorkerProcess start_recovery_worker(const Context& context, const Recording& recording,
@@ -146,6 +147,11 @@ os::WorkerProcess start_recovery_worker(const Context& context, const Recording&
     });
     if (!worker) throw_error(Errc::io, worker.error().message);
     return std::move(*worker);
+}
+
+void request_recovery(const os::WorkerProcess& worker, std::string_view printed,
+                      std::chrono::milliseconds time_max) {
+    worker.channel().send(packed(int64_t{time_max.count()}).append(printed));
 }
 
 Recovered receive_recovered(const os::WorkerProcess& worker) {

@@ -26,14 +26,15 @@ struct Recovered {
 };
 
 std::string image_path(const Places& places, uint32_t slot);
-// The body of a recovery's process.
-int run_recovery(const Context& context, Subject& subject, uint32_t slot, std::string_view printed,
-                 int output);
+// A recovery's process calls it first.
+void confine_recovery(const Context& context, uint32_t slot);
 
-// The worker runs one recovery for each message, which holds the workload's output so far. A
-// recovery is killed with its worker, and the owner reaps it. Both functions throw Error.
+// The worker runs one recovery for each request, which holds the workload's output so far. A
+// recovery is killed with its worker, and the owner reaps it. These functions throw Error.
 os::WorkerProcess start_recovery_worker(const Context& context, const Recording& recording,
                                         Subject& subject, uint32_t slot);
+void request_recovery(const os::WorkerProcess& worker, std::string_view printed,
+                      std::chrono::milliseconds time_max);
 Recovered receive_recovered(const os::WorkerProcess& worker);
 
 }  // namespace cinnabar::crash::directory

@@ -6,7 +6,7 @@
 
 #include "crashkit/directory/search/causes.hpp"
 #include "crashkit/directory/search/fixes.hpp"
-#include "crashkit/directory/search/turns.hpp"
+#include "crashkit/search/turns.hpp"
 #include "crashkit/trace/failures.hpp"
 
 namespace cinnabar::crash::directory {
@@ -29,6 +29,7 @@ TimelineExecution::TimelineExecution(Context& context, const Timeline& timeline,
       search_(*this, options,
               {.time_max = scope.time_max,
                .is_timeless = context.options.completes_rounds,
+               .keeps_going = context.options.keeps_going,
                .target = scope.target != nullptr ? &scope.target->violation : nullptr}),
       explainer_(
           timeline, recoveries, subject, options,
@@ -249,6 +250,14 @@ Report TimelineExecution::report() const {
         report.states_log10 =
             std::log10(std::max(1.0, std::pow(10, report.not_tried_log10) - 1 + tried));
     report.images_per_s = static_cast<double>(report.images_distinct) / report.seconds;
+    std::set<std::string> places, tried_places;
+    for (size_t index = first_point_; index < timeline_.crash_points().size(); ++index) {
+        const std::string place = rounds_.pattern_of_point(timeline_, index);
+        places.insert(place);
+        if (search_.images_at(index) > 0) tried_places.insert(place);
+    }
+    report.places = places.size();
+    report.places_tried = tried_places.size();
     report.rounds = text_of_rounds();
     if (report.not_tried_log10 == 0 && !report.stopped &&
         report.crash_points == timeline_.crash_points().size())

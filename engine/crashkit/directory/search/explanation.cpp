@@ -100,7 +100,8 @@ Explanation Explainer::explain(size_t index, CrashPoint& point, Verdict verdict,
                                bool keeps_failure) {
     hung_ = 0;
     point.deselect_dependents();
-    if (!keeps_failure && explain::is_reducible(verdict.kind) && options_.reduction_images_max > 0)
+    if (!keeps_failure && verdict.kind != ViolationKind::hung &&
+        explain::is_reducible(verdict.kind) && options_.reduction_images_max > 0)
         verdict = simplest_failure(point, verdict);
     Violation violation = crash_at(timeline_, index);
     violation.kind = verdict.kind;
@@ -154,7 +155,7 @@ Verdict Explainer::judge(const CrashPoint& point) {
 // An image may have several faults. This leaves one of them in it.
 Verdict Explainer::simplest_failure(CrashPoint& point, const Verdict& verdict) {
     const auto fails = [&] {
-        const Verdict other = hung_ < kHungImagesMax ? judge(point) : Verdict();
+        const Verdict other = recoveries_.time().are_enough_hangs(hung_) ? Verdict() : judge(point);
         return other.kind == verdict.kind && !other.what.empty();
     };
     explain::Reducer(point.lines(), point.image(), fails, options_.reduction_images_max, true)
@@ -173,7 +174,8 @@ explain::Failure Explainer::failure_of(CrashPoint& point, const Violation& viola
                 return is_same_failure(verdict, violation) ? verdict.what : "";
             },
         .outcome = {},
-        .has_enough = [this] { return hung_ >= kHungImagesMax; },
+        .has_enough = [this] { return recoveries_.time().are_enough_hangs(hung_); },
+        .hurry = [this](bool is_so) { recoveries_.time().hurry(is_so); },
         .tries_max = explain::is_reducible(violation.kind) ? options_.reduction_images_max : 0,
         .name = {},
         .workload = workload_,

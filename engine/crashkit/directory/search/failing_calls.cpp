@@ -8,8 +8,8 @@
 #include "crashkit/directory/model/similar_names.hpp"
 #include "crashkit/directory/search/causes.hpp"
 #include "crashkit/directory/search/endings.hpp"
-#include "crashkit/directory/search/turns.hpp"
 #include "crashkit/explain/violation.hpp"
+#include "crashkit/search/turns.hpp"
 #include "crashkit/trace/failures.hpp"
 
 namespace cinnabar::crash::directory {

@@ -55,7 +55,7 @@ class PowerFailures {
             violation.where += " in a restart, after " + failure;
             violation.operations += crash.operations;
             if (violation.lost.empty() && violation.survived.empty() &&
-                explain::is_reducible(violation.kind))
+                explain::is_reduced(violation))
                 violation.order =
                     "no ordering helps: every image fails; does the restart build on what the "
                     "power failure has left, such as a torn tail?";

@@ -22,8 +22,9 @@ class AfterCrash final : public Subject {
         : context_(context), subject_(subject), printed_(printed) {}
 
     int work(std::string_view, int) override {
-        return run_recovery(context_, subject_, 0, printed_,
-                            ::open("/dev/null", O_WRONLY | O_CLOEXEC));
+        confine_recovery(context_, 0);
+        return subject_.repair(image_path(context_.places, 0), printed_,
+                               ::open("/dev/null", O_WRONLY | O_CLOEXEC));
     }
     int recover(const std::string& image, std::string_view, int output) override {
         return subject_.recover(image, printed_, output);

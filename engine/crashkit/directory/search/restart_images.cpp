@@ -4,7 +4,7 @@
 #include <array>
 
 #include "crashkit/directory/model/call_text.hpp"
-#include "crashkit/directory/search/turns.hpp"
+#include "crashkit/search/turns.hpp"
 
 namespace cinnabar::crash::directory {
 

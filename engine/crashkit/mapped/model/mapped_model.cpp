@@ -65,6 +65,7 @@ void MappedModel::apply(const Event& event) {
     has_instructions_ = has_instructions_ || event.is_instruction;
     const Site place = place_of(event.text);
     if (event.is_untraced) untraced_places_.insert(place);
+    if (event.is_of_library) library_places_.insert(place);
     if (event.kind == Event::Kind::store) apply_store(event, place);
     // Plain stores are seen at the next call, so they may precede the output that came with them.
     if (printed_ > 0) promised_at_.try_emplace(printed_, medium_.next_sequence());
@@ -264,7 +265,8 @@ std::vector<Remark> MappedModel::remarks() const {
     for (const auto& [rule, times] : remarks_)
         all.push_back({std::string(rule.first), text_of(rule.second), times});
     const auto add = [&](const char* rule, const std::map<Site, uint64_t>& places) {
-        for (const auto& [place, times] : places) all.push_back({rule, text_of(place), times});
+        for (const auto& [place, times] : places)
+            if (!library_places_.contains(place)) all.push_back({rule, text_of(place), times});
     };
     const sim::CrashMedium::Counts& counts = medium_.counts();
     add("cached and non-temporal stores pending on one line", counts.mixed);

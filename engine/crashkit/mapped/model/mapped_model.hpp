@@ -95,6 +95,7 @@ class MappedModel {
     std::vector<std::string> places_{""};
     std::map<std::string, Site> numbers_of_places_;
     std::set<Site> untraced_places_;
+    std::set<Site> library_places_;
     uint64_t sector_bytes_ = 0;
     sim::SectorView sectors_;
     std::vector<uint64_t> write_starts_;  // the first sequence number of each store event

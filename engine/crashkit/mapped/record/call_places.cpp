@@ -3,6 +3,8 @@
 #include <execinfo.h>
 
 #include <algorithm>
+#include <array>
+#include <span>
 
 #include "crashkit/mapped/record/code_place.hpp"
 #include "crashkit/mapped/record/process_mappings.hpp"
@@ -30,6 +32,23 @@ std::vector<CodePlace> callers_in(std::vector<void*>::const_iterator frame,
     return callers;
 }
 
+// Its functions that only flush or copy for the program end in a tail call if they are optimised.
+// They then leave a single frame, which has no name.
+bool is_of_libpmemobj(std::span<void* const> frames) {
+    constexpr std::array kForProgram{"persist", "flush", "drain", "pmemobj_mem"};
+    size_t count = 0;
+    for (void* const frame : frames) {
+        const CodePlace one = code_place(frame);
+        if (!one.object.starts_with("libpmemobj")) break;
+        const auto is_named = [&](const char* part) {
+            return one.function.find(part) != std::string::npos;
+        };
+        if (std::ranges::any_of(kForProgram, is_named)) return false;
+        ++count;
+    }
+    return count > 1;
+}
+
 }  // namespace
 
 // The first backtrace loads a library, which calls malloc.
@@ -38,16 +57,17 @@ CallPlaces::CallPlaces(bool is_packed) : is_packed_(is_packed) {
     ::backtrace(&frame, 1);
 }
 
-const std::string& CallPlaces::of(const Call& call) {
+const CallPlaces::Place& CallPlaces::of(const Call& call) {
     constexpr int kFramesMax = 24;
     std::vector<void*> frames(kFramesMax);
     frames.resize(static_cast<size_t>(::backtrace(frames.data(), kFramesMax)));
     const auto [known, is_new] = by_stack_.try_emplace(frames);
     if (!is_new) return known->second;
-    const CallPlace place{call.function,
-                          callers_in(std::ranges::find(frames, call.from), frames.end())};
-    return known->second =
-               is_packed_ ? std::string(CallPlace::kMarker) + packed(place) : place.text();
+    const auto caller = std::ranges::find(frames, call.from);
+    const CallPlace place{call.function, callers_in(caller, frames.end()), by_stack_.size()};
+    return known->second = {
+               is_packed_ ? std::string(CallPlace::kMarker) + packed(place) : place.text(),
+               is_of_libpmemobj({caller, frames.end()})};
 }
 
 }  // namespace cinnabar::crash

@@ -22,12 +22,18 @@ class CallPlaces {
     // a call in a signal handler.
     explicit CallPlaces(bool is_packed);
 
+    struct Place {
+        std::string name;
+        // Libpmemobj makes the call for its own ends, and not because the program asks for a flush.
+        bool is_of_library = false;
+    };
+
     // The calling thread is in that call.
-    const std::string& of(const Call& call);
+    const Place& of(const Call& call);
 
   private:
     const bool is_packed_;
-    std::map<std::vector<void*>, std::string> by_stack_;
+    std::map<std::vector<void*>, Place> by_stack_;
 };
 
 }  // namespace cinnabar::crash

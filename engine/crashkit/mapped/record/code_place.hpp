@@ -28,6 +28,7 @@ struct CallPlace {
     std::string function;
     // The caller. If that is a library of PMDK, the first caller outside of those follows.
     std::vector<CodePlace> callers;
+    uint64_t stack = 0;  // It numbers the whole call stack, and is no part of the text.
 
     std::string text() const;
 };
@@ -36,7 +37,7 @@ void each_field(CodePlace& value, auto& each) {
     each(value.object, value.offset, value.function, value.path, value.address);
 }
 void each_field(CallPlace& value, auto& each) {
-    each(value.function, value.callers);
+    each(value.function, value.callers, value.stack);
 }
 
 // `behind` is where the call returns to.

@@ -10,7 +10,7 @@ void each_field(Event::Range& value, auto& each) {
 void each_field(Event& value, auto& each) {
     each(value.kind, value.text, value.number, value.ranges, value.bytes, value.sector_bytes,
          value.unadded_words, value.domain, value.build, value.thread, value.is_instruction,
-         value.is_untraced);
+         value.is_untraced, value.is_of_library);
 }
 
 std::string encoded(const Event& event) {

@@ -46,6 +46,9 @@ struct Event {
     uint32_t thread = 0;
     bool is_instruction = false;  // of a store: a tracer of instructions has found it
     bool is_untraced = false;     // of a store: a comparison at a later call has found it
+    bool is_of_library = false;   // of a flush or fence: libpmemobj has made it for its own ends
+    // It is equal for equal call stacks. Only the player of a recording file sets it.
+    uint64_t stack = 0;
 
     bool makes_durable() const {
         return kind == Kind::fence || kind == Kind::sync || (kind == Kind::flush && number == 1);

@@ -232,7 +232,8 @@ void Foreign::give_up(const std::string& why) {
 // Every recorded call passes here. Only msync and fsync make a file on a disk durable.
 const std::string& Foreign::place(const Call& call) {
     if (!call.is_sync()) recorder_.tear_by(sizeof(uint64_t));
-    const std::string& where = places_.of(call);
+    const auto& [where, is_of_library] = places_.of(call);
+    if (is_of_library) recorder_.note_library_call(where);
     if (tracer_ != nullptr) tracer_->before_call(call, where);
     return where;
 }

@@ -39,6 +39,7 @@ void Recorder::attach(std::span<const std::byte> memory, std::span<const std::by
 
 void Recorder::emit(Event event) {
     event.sector_bytes = sector_bytes_;
+    event.is_of_library = library_calls_.contains(event.text);
     if (follows_all_threads_) event.thread = static_cast<uint32_t>(this_thread());
     const bool is_non_temporal =
         event.kind == Event::Kind::store && static_cast<Kind>(event.number) == Kind::non_temporal;

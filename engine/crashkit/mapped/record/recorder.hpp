@@ -48,6 +48,8 @@ class Recorder {
     void flush(uint64_t offset, size_t length, const std::string& place);
     void fence(const std::string& place);
     void sync(uint64_t offset, size_t length, const std::string& place);
+    // Events of this place get Event::is_of_library.
+    void note_library_call(const std::string& place) { library_calls_.insert(place); }
     void begun(const std::string& place);
     void acknowledged(size_t operation, const std::string& place);
     void end();
@@ -131,6 +133,7 @@ class Recorder {
     std::set<uint64_t> threads_;  // It is empty unless all are followed.
     bool knows_all_stores_ = false;
     uint64_t sector_bytes_ = 0;
+    std::set<std::string> library_calls_;
     Transactions transactions_;
 };
 

@@ -88,10 +88,11 @@ Result<void> play_recording_file(const std::string& path,
     play_recording(file, [&](Event event) {
         if (left.events == 0) return;
         --left.events;
-        if (event.text.starts_with(kRepeatedText))
-            event.text = texts.at(std::stoul(event.text.substr(1)));
-        else
-            event.text = texts.emplace_back(readable(event.text));
+        // A packed place differs for each call stack, although its readable text may not.
+        const bool is_repeated = event.text.starts_with(kRepeatedText);
+        event.stack = is_repeated ? std::stoul(event.text.substr(1)) : texts.size();
+        if (!is_repeated) texts.push_back(readable(event.text));
+        event.text = texts.at(event.stack);
         sink(event);
     });
     if (has_header && left.events == 0) return {};

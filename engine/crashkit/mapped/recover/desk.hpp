@@ -38,6 +38,7 @@ struct Desk {
     Order order = Order::worker;
     // Of the request.
     bool check = false;
+    bool checks_idempotence = false;
     bool tell_written = false;
     Domain domain = Domain::cache_line;  // for a recording
     // The reply is a packed Outcome of this length.

@@ -23,7 +23,7 @@ Outcome recover(Desk& desk, Recovery& recovery) {
     const std::string digest = recovery.run();
     const bool written = (desk.check || desk.tell_written) && recovery.written();
     if (!desk.check) return {true, {}, digest, written};
-    if (written) {
+    if (written && desk.checks_idempotence) {
         desk.begin(Phase::again);
         const std::string again = recovery.run();
         if (again != digest) return differs(ViolationKind::not_idempotent, digest, again);

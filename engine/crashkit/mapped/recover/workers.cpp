@@ -196,7 +196,7 @@ Outcome Workers::confirm(const std::string& digest) {
 }
 
 std::chrono::milliseconds Workers::recovery_time_max() const {
-    return std::min<std::chrono::milliseconds>(options_.recovery_time_max, kForever);
+    return std::min<std::chrono::milliseconds>(time_.limit(), kForever);
 }
 
 // Whatever begins on behalf of the request has that time.
@@ -230,7 +230,11 @@ Outcome Workers::recover_once(bool check, bool tell_written) {
     recoveries_ += check ? 3 : 1;
     desk_->check = check;
     desk_->tell_written = tell_written;
-    return request(Phase::first, recovery_time_max());
+    desk_->checks_idempotence = checks_idempotence_;
+    const auto began = std::chrono::steady_clock::now();
+    Outcome outcome = request(Phase::first, recovery_time_max());
+    if (outcome.recovered && !check) time_.note_end(std::chrono::steady_clock::now() - began);
+    return outcome;
 }
 
 // The recording comes in parts, of which only the last is shorter than the desk.
@@ -255,8 +259,7 @@ Outcome Workers::how_it_ended(bool in_time) const {
     const std::string what = words_of(desk_->phase.load());
     if (!in_time)
         return {false, ViolationKind::hung,
-                what + " did not finish within " +
-                    std::to_string(options_.recovery_time_max.count()) + " ms"};
+                what + " did not finish within " + std::to_string(time_.limit().count()) + " ms"};
     if (desk_->end_code == CLD_EXITED)
         return {false, ViolationKind::crashed,
                 what + " exited with code " + std::to_string(desk_->end_status)};

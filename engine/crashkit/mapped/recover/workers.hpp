@@ -19,6 +19,7 @@
 
 #include "cinnabar/crash.hpp"
 #include "crashkit/mapped/record/kept_file.hpp"
+#include "crashkit/search/recovery_time.hpp"
 
 namespace cinnabar::crash {
 
@@ -67,6 +68,9 @@ class Workers {
     // The same image once more, by a new worker: where it comes to another digest, that is the
     // outcome.
     Outcome confirm(const std::string& digest);
+    // From now on, `check` does not recover what a recovery has left.
+    void expect_no_idempotence() { checks_idempotence_ = false; }
+    RecoveryTime& time() { return time_; }
     uint64_t recoveries() const { return recoveries_; }
     // It is polled during recoveries. If it returns false, they are unavailable, without a text.
     void go_on_while(std::function<bool()> goes_on) { goes_on_ = std::move(goes_on); }
@@ -98,6 +102,8 @@ class Workers {
     std::map<size_t, std::span<std::byte>> memories_;  // by size
     size_t image_bytes_ = 0;
     uint64_t recoveries_ = 0;
+    RecoveryTime time_{options_};
+    bool checks_idempotence_ = true;
     bool hangs_ = false;  // one did, twice
 };
 

@@ -5,7 +5,7 @@
 #include <map>
 #include <vector>
 
-namespace cinnabar::crash::directory {
+namespace cinnabar::crash {
 
 // The first item of each group, then the second of each, and so on.
 template <class Key, class Item>
@@ -19,4 +19,4 @@ std::vector<Item> in_turns(const std::map<Key, std::vector<Item>>& groups) {
     return items;
 }
 
-}  // namespace cinnabar::crash::directory
+}  // namespace cinnabar::crash

@@ -1,0 +1,131 @@
+#include "crashkit/command/answers/feeder.hpp"
+
+#include <sys/syscall.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <fstream>
+#include <thread>
+
+#include "crashkit/command/answers/fed_process.hpp"
+
+namespace cinnabar::crash::command {
+
+namespace {
+
+// In ascending order. That of several threads is the greatest of theirs.
+enum class Activity : uint8_t { awaits_input, sleeps, runs };
+
+// A shell that waits for its child awaits input if that child does.
+Activity activity_of_thread(const std::filesystem::path& thread) {
+    std::string status;  // It begins with "PID (NAME) STATE".
+    std::getline(std::ifstream(thread / "stat"), status);
+    const size_t state = status.rfind(") ");
+    if (state == status.npos || status[state + 2] == 'Z') return Activity::awaits_input;
+    if (status[state + 2] != 'S') return Activity::runs;
+    long call = -1;
+    if (!(std::ifstream(thread / "syscall") >> call)) return Activity::sleeps;
+    const bool awaits_input =
+        call == SYS_read || call == SYS_readv || call == SYS_wait4 || call == SYS_waitid;
+    return awaits_input ? Activity::awaits_input : Activity::sleeps;
+}
+
+// Of the process and its descendants.
+Activity activity_of(pid_t first) {
+    Activity most = Activity::awaits_input;
+    for (std::vector<pid_t> processes{first}; !processes.empty() && most != Activity::runs;) {
+        const std::string threads = "/proc/" + std::to_string(processes.back()) + "/task";
+        processes.pop_back();
+        std::error_code error;
+        for (std::filesystem::directory_iterator at(threads, error), end; !error && at != end;
+             at.increment(error)) {
+            most = std::max(most, activity_of_thread(at->path()));
+            std::ifstream children(at->path() / "children");
+            for (pid_t child = 0; children >> child;) processes.push_back(child);
+        }
+    }
+    return most;
+}
+
+class Feeder {
+  public:
+    Feeder(FedProcess& process, int answers) : process_(process), answers_(answers, "") {}
+
+    // Returns false if the program has ended before it has read that.
+    bool give(std::string_view bytes) {
+        for (; !bytes.empty() || !process_.has_read_all(); process_.wait()) {
+            if (process_.status()) return false;
+            bytes.remove_prefix(process_.write(bytes));
+        }
+        return true;
+    }
+
+    void begin_operation() { answered_bytes_ = answers_.size(); }
+
+    // A program with other threads or timers may never show that it is idle. The wait for its
+    // answer gets shorter each time that none comes. After the last operation there is no byte to
+    // read, so an answer counts only once the program sleeps.
+    void await_end_of_operation(bool is_last) {
+        constexpr int kRunningWeight = 50;  // So much longer is the wait while it computes.
+        if (is_last) patience_ = kPatienceMax;
+        for (Duration waited{0}; waited < patience_; std::this_thread::sleep_for(kPause)) {
+            const bool has_answered = answers_.size() != answered_bytes_;
+            if (has_answered && waited > Duration(0)) patience_ = kPatienceMax;
+            if (has_answered && !is_last) return;
+            const Activity activity = activity_of(process_.id());
+            // One thread may have woken another during the first look.
+            if (activity <= (has_answered ? Activity::sleeps : Activity::awaits_input) &&
+                activity_of(process_.id()) == activity)
+                return;
+            waited += activity == Activity::runs ? kPause / kRunningWeight : kPause;
+        }
+        patience_ = std::max(patience_ * 3 / 4, kPatienceMin);
+    }
+
+  private:
+    using Duration = std::chrono::microseconds;
+    static constexpr Duration kPause{500}, kPatienceMin{2'000}, kPatienceMax{250'000};
+
+    FedProcess& process_;
+    const os::File answers_;
+    uint64_t answered_bytes_ = 0;  // So many were there when the operation began.
+    Duration patience_ = kPatienceMax;
+};
+
+Result<void> print(std::string line) {
+    line += '\n';
+    if (::write(STDOUT_FILENO, line.data(), line.size()) == std::ssize(line)) return {};
+    return fail(os::system_error(errno, "record the end of an operation"));
+}
+
+}  // namespace
+
+Result<int> feed_one_by_one(const std::vector<std::string>& command, const Script& script,
+                            int answers) {
+    const auto started = FedProcess::start(command, answers, STDERR_FILENO, false);
+    if (!started) return fail(started.error());
+    FedProcess& process = **started;
+    Feeder feeder(process, answers);
+    for (size_t index = 0; index <= script.operations(); ++index) {
+        const bool is_end = index == script.operations();
+        const std::string_view line = is_end ? std::string_view() : script.text_of(index);
+        if (!feeder.give(line.substr(0, 1))) break;
+        if (index == 0) feeder.begin_operation();  // A greeting is not an answer.
+        feeder.await_end_of_operation(is_end);
+        const auto printed = print(index == 0 ? std::string(kStartLine)
+                                              : std::to_string(script.number_of(index - 1)));
+        if (!printed) return fail(printed.error());
+        feeder.begin_operation();
+        if (is_end || !feeder.give(line.substr(1))) break;
+    }
+    process.close_input();
+    while (!process.status()) process.wait();
+    return *process.status();
+}
+
+std::optional<size_t> operations_over(std::string_view printed) {
+    const auto lines = static_cast<size_t>(std::ranges::count(printed, '\n'));
+    return lines == 0 ? std::nullopt : std::optional(lines - 1);
+}
+
+}  // namespace cinnabar::crash::command

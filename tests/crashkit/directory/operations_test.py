@@ -1,0 +1,220 @@
+"""cinnabar crash run --dir --operations: programs that read commands need no checker."""
+import os
+import shutil
+import subprocess
+import unittest
+from pathlib import Path
+
+from directory_run import FULL, IO, OK, PROGRAM, USAGE, VIOLATION, DirectoryRun
+from disk_path import take_disk_path
+
+BUDGET = ("--seconds", "20" if FULL else "2")
+
+# "add X" appends a line, and "all" prints the lines. The variables choose its habits.
+SHELL = """
+    touch "$1/log" && sync "$1"
+    eval "${AT_START:-}"
+    while read -r verb word; do
+        eval "${BEFORE:-}"
+        if [ "$verb" = all ]; then cat "$1/log"; continue; fi
+        { cat "$1/log"; echo "$word"; } > "$1/new"
+        ${SYNC:-sync} "$1/new"
+        mv "$1/new" "$1/log"
+        ${SYNC_NAME:-sync} "$1"
+        ${ANSWER:-echo} ok
+    done
+    eval "${AT_END:-}"
+"""
+
+
+class OperationsRun(DirectoryRun):
+    parent_folder = "/dev/shm"
+    initial_data = "true"  # This command makes it.
+
+    def answer(self, code, program, *options, operations="add a\nadd b\nadd c\n", queries="all"):
+        shutil.rmtree(self.db)
+        self.db.mkdir()
+        self.shell(self.initial_data)
+        for name, text in (("operations", operations), ("queries", queries)):
+            (self.top / name).write_bytes(text if isinstance(text, bytes) else text.encode())
+        return self.crash(code, program, "", *options)
+
+    def words(self, workload, _check, *options):
+        if "--recovery-crashes" not in options:
+            options += ("--recovery-crashes", "3")
+        return [PROGRAM, "crash", "run", "--dir", "db", "--image-dir", "images", "--json",
+                "report.json", "--operations", "operations", "--queries", "queries", "--fixes", "0",
+                *(() if "--complete" in options else BUDGET), *options, "--", *workload]
+
+    def script(self, **habits):
+        self.write("shell", SHELL)
+        return ["env", *(f"{name}={value}" for name, value in habits.items()), "sh", "shell", "db"]
+
+
+class Habits(OperationsRun):
+    def test_the_report_has_the_answer_and_both_that_were_allowed(self):
+        text = self.answer(VIOLATION, self.script(SYNC="true"), operations="add a\n\nadd b\n")
+        self.assertIn("query 1 ('all') is answered with ", text)
+        self.assertRegex(text, r"after a crash during operation 3 \('add b'\); allowed is 'a' if "
+                               r"that was done, or 'a' if it was skipped")
+        self.replay(text)
+        self.assertTrue((self.top / "violation-1.replayed/log").exists())
+
+    def test_the_last_operation_must_be_durable_even_without_an_answer(self):
+        text = self.answer(VIOLATION, self.script(SYNC_NAME="true", ANSWER="true"),
+                           operations="add a")
+        self.assertIn("must be durable before operation 1 is over", text)
+
+    def test_correct_programs_pass_however_they_print(self):
+        greeting = 'if [ -s "$1/log" ]; then echo "$1 has $(wc -l < "$1/log")"; else echo new; fi'
+        for habits in ({}, {"ANSWER": "true"}, {"AT_START": greeting, "AT_END": "echo bye"},
+                       {"AT_START": "printf '> '", "ANSWER": "printf %s>"},
+                       {"AT_END": "echo $$ >&2; exit 3"}):
+            with self.subTest(habits):
+                self.assertIn("distinct places", self.answer(OK, self.script(**habits)))
+
+    def test_a_program_may_buffer_its_answers(self):
+        self.script()
+        buffered = ["sh", "-c", 'echo "$(sh shell "$1")"', "sh"]
+        self.answer(OK, ["env", "AT_START=echo hello", *buffered, "./db/"])
+        self.answer(VIOLATION, ["env", "AT_START=echo hello", "SYNC=true", *buffered, self.db])
+
+    def test_a_program_may_read_ahead_and_sleep_before_it_answers(self):
+        self.script()
+        self.answer(OK, ["env", "BEFORE=sleep 0.01", "sh", "-c", 'cat | sh shell "$1"', "sh", "db"])
+
+    def test_an_additional_first_answer_is_no_greeting(self):
+        junk = '[ ! -e "$1/new" ] || [ "$verb" != all ] || echo junk'
+        self.assertIn("is answered with 'junk'",
+                      self.answer(VIOLATION, self.script(BEFORE=junk), operations="add a"))
+
+    def test_a_program_that_fails_on_an_image_is_a_violation(self):
+        text = self.answer(VIOLATION,
+                           self.script(AT_START='[ ! -e "$1/new" ] || { echo torn >&2; exit 4; }'))
+        self.assertIn("the program exits with code 4, saying 'torn' after a crash during", text)
+
+    def test_a_hang_is_reduced(self):
+        hangs = '[ ! -e "$1/new" ] || [ -s "$1/new" ] || sleep 1000'
+        self.answer(VIOLATION, self.script(AT_START=hangs), "--milliseconds", "500", "--violations",
+                    "1", operations="add a")
+        (violation,) = self.report()["violations"]
+        self.assertEqual(violation["kind"], "hung")
+        self.assertIn("'new'", violation["order"])
+
+    def test_a_repair_is_crashed_without_the_operations(self):
+        repair = ('if [ -e "$1/new" ]; then old=$(cat "$1/log"); rm "$1/new"; '
+                  '[ -z "$old" ] || echo "$old" > "$1/log"; sync "$1/log" "$1"; fi')
+        text = self.answer(VIOLATION, self.script(AT_START=repair), "--recovery-crashes", "40",
+                           "--complete", operations="add a\nadd b")
+        self.assertIn("then during recovery", text)
+
+    def test_keeping_going_passes_the_limit_on_failing_images(self):
+        many = "".join(f"add {number}\n" for number in range(12))
+        self.answer(VIOLATION, self.script(SYNC="true"), "--keep-going", "--complete", "--images",
+                    "4", operations=many)
+        causes = [one["cause"] for one in self.report()["violations"]]
+        self.assertEqual(len(causes), len(set(causes)))
+        self.assertGreater(sum(one["images"] for one in self.report()["violations"]), 10)
+
+    def test_a_long_answer_is_shown_where_it_differs(self):
+        text = self.answer(VIOLATION, self.script(SYNC_NAME="true", BEFORE="printf %0300d 0"),
+                           operations="add a")
+        self.assertRegex(text, r"allowed is '\.\.\.0{40}a'")
+
+
+class NoVerdict(OperationsRun):
+    def test_answers_that_differ_between_two_runs(self):
+        text = self.answer(USAGE, self.script(BEFORE='[ "$word" != b ] || echo "pid $$"'))
+        self.assertRegex(text, r"line 2 of the output is first 'pid \d+', and then 'pid \d+'")
+        self.assertEqual(list(self.db.iterdir()), [])
+
+    def test_answers_that_show_no_data(self):
+        self.assertIn("add --queries", self.answer(USAGE, self.script(), queries=""))
+        self.assertIn("prints no answer", self.answer(USAGE, ["true", "db"]))
+
+    def test_a_program_that_forgets_without_a_crash(self):
+        self.assertIn("after a clean exit and a restart",
+                      self.answer(USAGE, self.script(AT_START=': > "$1/log"')))
+
+    def test_a_program_that_cannot_run_or_never_ends(self):
+        self.assertIn("cannot be run", self.answer(USAGE, ["./missing", "db"]))
+        self.assertIn("does not end in time", self.answer(USAGE, self.script(AT_END="sleep 1000"),
+                                                          "--workload-seconds", "1"))
+        self.assertIn("prints more than", self.answer(USAGE, ["yes", "db"]))
+
+    def test_a_command_that_does_not_name_the_directory(self):
+        self.assertIn("no argument of the program names",
+                      self.answer(USAGE, ["sh", "-c", "cat > db/log"]))
+
+    def test_files_as_people_save_them(self):
+        for text in (b"\xef\xbb\xbfadd a\r\n \r\nadd b", b"add a\radd b\r"):
+            self.answer(OK, self.script(), operations=text, queries=b"all\r\n")
+            self.assertEqual((self.db / "log").read_text(), "a\nb\n")
+        self.assertIn("save it as UTF-8",
+                      self.answer(USAGE, self.script(), operations="add a".encode("utf-16")))
+        self.assertIn("is empty", self.answer(USAGE, self.script(), operations="\n"))
+        (self.top / "operations").unlink()
+        self.crash(IO, self.script(), "")
+
+    def test_a_link_that_leads_out_of_the_copies(self):
+        self.answer(OK, self.script(), operations="add a")
+        (self.db / "outside").symlink_to("../shell")
+        self.assertIn("would lead out of a copy", self.crash(USAGE, self.script(), ""))
+
+    def test_options_that_need_a_checker(self):
+        for options in (["--recover-cmd", "true"], ["--fail", "sync"], ["--restart"]):
+            self.assertIn("cannot be used together", self.answer(USAGE, self.script(), *options))
+
+
+class RealPrograms(OperationsRun):
+    def require(self, program):
+        if not shutil.which(program):
+            self.skipTest(f"{program} is not installed")
+
+    def test_sqlite(self):
+        self.require("sqlite3")
+        script = {"operations": "CREATE TABLE t (k PRIMARY KEY, v);\n"
+                                "INSERT INTO t VALUES (1, 'a'), (2, 'b');\n"
+                                "BEGIN; UPDATE t SET v = 'c'; DELETE FROM t WHERE k = 1; COMMIT;\n",
+                  "queries": "SELECT * FROM t;\nPRAGMA integrity_check;\n"}
+        for code, level in ((OK, "EXTRA"), (VIOLATION, "OFF")):
+            self.answer(code, ["sqlite3", "-cmd", f"PRAGMA synchronous = {level}", "db/test.db"],
+                        **script)
+
+    def test_rocksdb_needs_a_sync_before_each_answer(self):
+        self.require("ldb")
+        self.initial_data = "ldb --db=db --create_if_missing put z 0"
+        script = {"operations": "put a 1\nput b 2\ndelete z\n", "queries": "get a\nget b\nget z\n"}
+        self.assertIn("is answered with 'Not found", self.answer(
+            VIOLATION, ["ldb", "--db=db", "query"], "--model", "ext4", **script))
+        synced = ('ldb --db="$1" query | while read -r answer; do sync "$1"/*.log; echo "$answer"; '
+                  'done')
+        self.answer(OK, ["sh", "-c", synced, "sh", "db"], "--model", "ext4", **script)
+
+    def test_the_example_of_the_manual(self):
+        self.require("sqlite3")
+        manual = (Path(__file__).parents[3] / "engine/doc/CRASH_OPERATIONS.md").read_text()
+        commands = manual.split("<!-- command: sqlite -->\n```sh\n")[1].split("```")[0]
+        shown = manual.split("<!-- output: sqlite -->\n```text\n")[1].split("...\n")[0]
+        self.db.rmdir()
+        self.images.rmdir()
+        done = subprocess.run(commands.replace("cinnabar", PROGRAM), shell=True, cwd=self.top,
+                              capture_output=True, text=True)
+        self.assertEqual(done.returncode, VIOLATION, done.stderr)
+        self.assertEqual(done.stdout[:len(shown)], shown)
+
+
+class OwnStore(OperationsRun):
+    parent_folder = None
+
+    def test_it_loses_data_only_if_it_emulates_persistent_memory(self):
+        if "STORE_SHELL" not in os.environ:
+            self.skipTest("the examples are not built")
+        take_disk_path(self, self.top)
+        script = {"operations": "put a 1 b 2\nerase a\nput b 3 c 4\n", "queries": "list"}
+        self.answer(OK, [os.environ["STORE_SHELL"], "db/pool"], **script)
+        self.answer(VIOLATION, [os.environ["STORE_SHELL"], "db/pool", "emulate"], **script)
+
+
+if __name__ == "__main__":
+    unittest.main()
