@@ -103,7 +103,7 @@ class PowerFailures(DirectoryRun):
         self.restart(VIOLATION, "appends", "--recorded")
         self.assertEqual((self.db / "log1").read_text(), "")
         self.crash(USAGE, [], "ls", "--recorded", "--restart")
-        self.assertIn("--fail or --restart", self.crash(USAGE, "true", "ls", "--keep-going"))
+        self.assertIn("--fail or --restart", self.crash(USAGE, "true", "ls", "--fail-runs", "1"))
 
     def test_a_signal_in_a_restart_puts_the_directory_back(self):
         workload = "[ -s db/log ] || [ -z \"$CINNABAR_RESTARTED\" ] || { : > hangs; sleep 100; }" \

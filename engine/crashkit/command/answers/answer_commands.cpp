@@ -1,5 +1,6 @@
 #include "crashkit/command/answers/answer_commands.hpp"
 
+#include <sys/prctl.h>
 #include <sys/wait.h>
 
 #include <csignal>
@@ -180,7 +181,8 @@ Result<void> check_places(const RunRequest& request) {
 
 Result<std::unique_ptr<Commands>> answer_commands_of(const RunRequest& request) {
     if (const auto apart = check_places(request); !apart) return fail(apart.error());
-    std::signal(SIGCHLD, SIG_DFL);  // Children are reaped unseen if it is ignored.
+    std::signal(SIGCHLD, SIG_DFL);       // Children are reaped unseen if it is ignored.
+    ::prctl(PR_SET_CHILD_SUBREAPER, 1);  // What a clean run leaves behind is then reaped at once.
     return caught_any(
         [&]() -> std::unique_ptr<Commands> { return std::make_unique<AnswerCommands>(request); });
 }

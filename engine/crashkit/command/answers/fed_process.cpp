@@ -50,6 +50,10 @@ FedProcess::FedProcess(Pipe input, pid_t id, bool has_own_group)
 FedProcess::~FedProcess() {
     if (has_own_group_ || !status()) ::kill(has_own_group_ ? -id_ : id_, SIGKILL);
     TEMP_FAILURE_RETRY(::waitpid(id_, nullptr, 0));
+    // The others must not write to the next copy of the data. An orphan may never be reaped.
+    constexpr int kWaitsMax = 1000;
+    for (int waits = 0; has_own_group_ && waits < kWaitsMax && ::kill(-id_, 0) == 0; ++waits)
+        if (::waitpid(-id_, nullptr, WNOHANG) <= 0) ::usleep(1000);
 }
 
 size_t FedProcess::write(std::string_view bytes) {
