@@ -197,6 +197,11 @@ Result<void> LogCore::release(ServiceId service, Lsn to) {
     if (!info) return fail(info.error());
     if (info->owns_pool && !has_claimed_)
         return pool::check_no_owner(pool_->space(), "release records");
+    // A refused release must archive nothing, because those records may still be truncated.
+    if (const auto stream = archiver_->stream_of(info->stream))
+        if (const uint64_t durable = stream->durable();
+            to.value > durable || to.value % format::kLineBytes != 0)
+            return fail(log::invalid_release(to.value, engine_->mark(service).value, durable));
     const uint64_t mark = std::min(to.value, lowest_mark_without(*info).value_or(UINT64_MAX));
     return archiver_->archive_then(info->stream, mark,
                                    [&] { return writer().release(service, to); });

@@ -71,6 +71,18 @@ TEST_P(Archived, ARestoreNeedsTheBackupOnlyUpToItsLsn) {
     expect_records(must(restored({.until = lsns_[49]})), 0, 50);
 }
 
+TEST_P(Archived, ARefusedReleaseArchivesNothing) {
+    const ServiceId ahead = must(log_->add_service("s", "ahead"));
+    append(200);
+    must(log_->release(ahead, lsns_.back()));
+    for (const uint64_t lsn : {lsns_.back().value + 1, lsns_.back().value * 2}) {
+        EXPECT_EQ(code_of(log_->release(service_, Lsn{lsn})), Errc::invalid_argument);
+        EXPECT_TRUE(segment_files().empty());
+    }
+    must(log_->release(service_, lsns_.back()));
+    EXPECT_FALSE(segment_files().empty());
+}
+
 TEST_P(Archived, ARunnerThatStopsEarlyLeavesNoFileAndNoVerdict) {
     append(100);
     const BulkRunner stops = [](const BulkJob& job) {

@@ -32,9 +32,9 @@ class Archiver {
 
     // The end of the error of a full pool. It is empty if the archive holds no space back.
     std::string why_held() const;
+    std::shared_ptr<ReadableStream> stream_of(uint32_t number) const;  // It is null if removed.
 
   private:
-    std::shared_ptr<ReadableStream> stream_of(uint32_t number) const;
     uint64_t last_stream() const;
     Result<void> recover_row(std::vector<std::string>& notes);
     Result<void> begin_run();
