@@ -110,7 +110,10 @@ explain::Failure MappedExplainer::failure_of(const MappedPoint& point, const Ver
                     return subject_.workers.time().are_enough_hangs(judge_.hangs() - hangs);
                 },
             .hurry = [this](bool is_so) { subject_.workers.time().hurry(is_so); },
-            .tries_max = explain::is_reducible(verdict.kind) ? options_.reduction_images_max : 0,
+            .tries_max = explain::is_reducible(verdict.kind) &&
+                                 subject_.workers.time().allows_reduction(verdict.kind)
+                             ? options_.reduction_images_max
+                             : 0,
             .page_time_max =
                 kRecoveriesForAPage * std::min(options_.recovery_time_max, kLongestRecovery),
             .name = [&point](Site place) { return point.model.text_of(place); },

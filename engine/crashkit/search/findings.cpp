@@ -21,6 +21,12 @@ bool have_one_cause(const Explanation& one, const Explanation& other, Grouping g
     if (grouping == Grouping::by_order && one.finding.lost_store &&
         one.finding.order.words.pattern == other.finding.order.words.pattern)
         return true;
+    // If no lost store is to blame, nothing tells two hangs apart.
+    const auto is_bare_hang = [](const Explanation& found) {
+        return found.violation.kind == ViolationKind::hung && found.violation.crash_point != 0 &&
+               found.violation.recovery_crash_point == 0 && !found.finding.lost_store;
+    };
+    if (is_bare_hang(one) && is_bare_hang(other)) return true;
     if (!first.replay.empty() && first.replay == second.replay) return true;
     return one.blamed_call && one.blamed_call == other.blamed_call &&
            is_same_failure({first.kind, first.what}, second);

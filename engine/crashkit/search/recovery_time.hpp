@@ -23,10 +23,14 @@ class RecoveryTime {
     void note_end(std::chrono::steady_clock::duration took) {
         longest_ = std::max(longest_, std::chrono::ceil<Milliseconds>(took));
     }
+    // A hang is reduced only if some recovery has ended.
+    bool allows_reduction(ViolationKind kind) const {
+        return kind != ViolationKind::hung || longest_.count() > 0;
+    }
     void hurry(bool is_so) { hurries_ = is_so; }
 
     Milliseconds limit() const {
-        if (!hurries_ || longest_.count() == 0) return options_.recovery_time_max;
+        if (!hurries_) return options_.recovery_time_max;
         return std::min(std::max(kMargin * longest_, kShortest), options_.recovery_time_max);
     }
     // Whether a reduction in which so many recoveries have hung must end.

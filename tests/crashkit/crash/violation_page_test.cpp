@@ -136,9 +136,9 @@ TEST(ViolationPage, OfARecoveryThatHangsNoLineIsAsked) {
     const std::string page = text_of_file(folder.file("violation-1.html"));
     EXPECT_EQ(count_of(page, "<text class=\"unknown\""), 3u + 1u);
     EXPECT_NE(page.find("a recovery that hangs"), std::string::npos);
-    // Nor is anything made smaller.
-    EXPECT_EQ(count_of(page, "Minimal"), 0u);
-    EXPECT_NE(report.text().find("\n  lost: nothing\n"), std::string::npos) << report.text();
+    EXPECT_EQ(count_of(page, "Minimal"), 2u);
+    EXPECT_NE(report.text().find("minimal surviving set: offset 0,"), std::string::npos)
+        << report.text();
 }
 
 TEST(ViolationPage, IsBounded) {

@@ -176,7 +176,10 @@ explain::Failure Explainer::failure_of(CrashPoint& point, const Violation& viola
         .outcome = {},
         .has_enough = [this] { return recoveries_.time().are_enough_hangs(hung_); },
         .hurry = [this](bool is_so) { recoveries_.time().hurry(is_so); },
-        .tries_max = explain::is_reducible(violation.kind) ? options_.reduction_images_max : 0,
+        .tries_max = explain::is_reducible(violation.kind) &&
+                             recoveries_.time().allows_reduction(violation.kind)
+                         ? options_.reduction_images_max
+                         : 0,
         .name = {},
         .workload = workload_,
         .until = [this,

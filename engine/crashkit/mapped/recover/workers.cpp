@@ -233,7 +233,7 @@ Outcome Workers::recover_once(bool check, bool tell_written) {
     desk_->checks_idempotence = checks_idempotence_;
     const auto began = std::chrono::steady_clock::now();
     Outcome outcome = request(Phase::first, recovery_time_max());
-    if (outcome.recovered && !check) time_.note_end(std::chrono::steady_clock::now() - began);
+    if (outcome.recovered) time_.note_end(std::chrono::steady_clock::now() - began);
     return outcome;
 }
 
