@@ -20,7 +20,7 @@ ONLY_IN = (
     (r"\b_mm\d*_(stream|sfence|clwb|clflush)\w*|\b__builtin_ia32_(?!pause\b|rdtsc)\w*"
      r"|\basm\b(?!/)", ("engine/medium", "engine/verify/log", "bench", "tests",
                    "bindings/examples/sorted_node.c", "engine/base/new_handler_chain.cpp",
-                   "engine/crashkit/mapped/preload"),
+                   "engine/crashkit/mapped/preload", "engine/os/system_call.hpp"),
      "stores, flushes and fences by instruction belong to engine/medium"),
     (r"\b_mm\d*_(?!pause\b)\w+", ("engine/base", "engine/medium", "bench", "tests",
                                  "bindings/examples/sorted_node.c"),

@@ -13,7 +13,7 @@
 #include <cstdint>
 #include <new>
 
-#include "crashkit/mapped/preload/system_call.hpp"
+#include "os/system_call.hpp"
 
 namespace cinnabar::crash::preload {
 namespace {
@@ -65,7 +65,7 @@ constinit std::array<FreeList, std::bit_width(kSmallBytesMax)> free_lists;
 constinit std::atomic<Chunk*> newest_chunk = nullptr;
 
 void* map_memory(size_t bytes) {
-    const long address = direct_system_call(
+    const long address = os::direct_system_call(
         SYS_mmap,
         {0, static_cast<long>(bytes), PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0});
     if (address == -1) throw std::bad_alloc();
@@ -73,7 +73,7 @@ void* map_memory(size_t bytes) {
 }
 
 void unmap_memory(void* address, size_t bytes) {
-    direct_system_call(SYS_munmap, {reinterpret_cast<long>(address), static_cast<long>(bytes)});
+    os::direct_system_call(SYS_munmap, {reinterpret_cast<long>(address), static_cast<long>(bytes)});
 }
 
 FreeList& free_list_of(size_t bytes) {

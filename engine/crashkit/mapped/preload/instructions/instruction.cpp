@@ -12,7 +12,7 @@
 #include <utility>
 
 #include "crashkit/mapped/preload/instructions/registers.hpp"
-#include "crashkit/mapped/preload/system_call.hpp"
+#include "os/system_call.hpp"
 
 namespace cinnabar::crash::preload {
 
@@ -118,8 +118,8 @@ const void* executable_copy(std::span<const uint8_t> code) {
     constexpr size_t kSlotBytes = ZYDIS_MAX_INSTRUCTION_LENGTH + 1, kBytes = size_t{4} << 20;
     constexpr uint8_t kReturn = 0xC3;
     static const long memory =
-        direct_system_call(SYS_mmap, {0, kBytes, PROT_READ | PROT_WRITE | PROT_EXEC,
-                                      MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0});
+        os::direct_system_call(SYS_mmap, {0, kBytes, PROT_READ | PROT_WRITE | PROT_EXEC,
+                                          MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0});
     static std::atomic<size_t> used = 0;
     const size_t offset = used.fetch_add(kSlotBytes);
     if (memory == -1 || offset >= kBytes) return nullptr;

@@ -13,15 +13,15 @@
 #include "crashkit/mapped/preload/instructions/fault_signal.hpp"
 #include "crashkit/mapped/preload/instructions/instruction_tracer.hpp"
 #include "crashkit/mapped/preload/instructions/next_function.hpp"
-#include "crashkit/mapped/preload/system_call.hpp"
 #include "format/layout.hpp"
+#include "os/system_call.hpp"
 
 namespace {
 
 using cinnabar::crash::preload::AddressRange;
-using cinnabar::crash::preload::direct_system_call;
 using cinnabar::crash::preload::InstructionTracer;
-using cinnabar::crash::preload::SystemCallArguments;
+using cinnabar::os::direct_system_call;
+using cinnabar::os::SystemCallArguments;
 
 bool is_guarded(void* at, size_t length) {
     const InstructionTracer* tracer = InstructionTracer::for_workload();

@@ -1,4 +1,4 @@
-// Makes a system call without passing any function that this library or the workload replaces.
+// Makes a system call without passing any function that the crash tester or a program replaces.
 #pragma once
 
 #include <sys/syscall.h>
@@ -7,7 +7,7 @@
 #include <array>
 #include <cerrno>
 
-namespace cinnabar::crash::preload {
+namespace cinnabar::os {
 
 using SystemCallArguments = std::array<long, 6>;
 
@@ -23,10 +23,10 @@ inline long direct_system_call(long number, const SystemCallArguments& arguments
     if (number >= 0 || number < -kErrorsMax) return number;
     errno = static_cast<int>(-number);
     return -1;
-#else  // Only the tracer of instructions replaces syscall().
+#else  // Only the crash tester's tracer of instructions replaces syscall().
     return ::syscall(number, arguments[0], arguments[1], arguments[2], arguments[3], arguments[4],
                      arguments[5]);
 #endif
 }
 
-}  // namespace cinnabar::crash::preload
+}  // namespace cinnabar::os
