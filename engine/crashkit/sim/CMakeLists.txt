@@ -1,7 +1,8 @@
 # The simulator, and the hook build, which is for tests alone.
 cinnabar_room(sim
     SOURCES budget.cpp crash_medium.cpp explore.cpp hooks.cpp image.cpp lazy_search.cpp
-            pair_cover.cpp pending_line.cpp scheduler.cpp sectors.cpp sim_pool.cpp trace.cpp
+            pair_cover.cpp pending_line.cpp scheduler.cpp sectors.cpp sim_pool.cpp
+            sparse_bytes.cpp trace.cpp
     USES log)
 
 # The hook build (hooks.hpp): whoever links

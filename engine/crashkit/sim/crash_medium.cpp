@@ -24,8 +24,7 @@ uint64_t page_of(uint64_t line) {
 
 }  // namespace
 
-CrashMedium::CrashMedium(std::span<std::byte> live, Domain domain)
-    : live_(live), domain_(domain), asked_for_(live.size() / kLineBytes) {
+CrashMedium::CrashMedium(std::span<std::byte> live, Domain domain) : live_(live), domain_(domain) {
     CNB_CHECK(reinterpret_cast<uintptr_t>(live.data()) % kPageBytes == 0);
     CNB_CHECK(live.size() % kLineBytes == 0, {"size", live.size()});
 }
@@ -46,7 +45,7 @@ size_t CrashMedium::calling_thread() const {
 // Whoever stores here from now on knows nothing of what went before.
 void CrashMedium::forget_process() {
     sealed_.clear();
-    asked_for_.assign(asked_for_.size(), false);
+    asked_for_ = {};
     asked_for_more_ = false;
 }
 
@@ -143,7 +142,7 @@ void CrashMedium::store_words(Site site, Unit::Kind kind, std::byte* to, const s
         if (is_new) pending.durable = value;
         unit.apply_to(value);
         put_line(live_, line, value);
-        asked_for_[line] = false;
+        asked_for_.remove(line);
         if (std::ranges::any_of(pending.units, [&](const Unit& other) {
                 return (other.kind == Unit::Kind::non_temporal) !=
                        (kind == Unit::Kind::non_temporal);
@@ -282,10 +281,8 @@ void CrashMedium::seal(const std::byte* from, size_t length) {
 
 // Whether any of them was not asked for by this process since it was last stored to.
 bool CrashMedium::ask_for(Lines lines) {
-    const auto begin = asked_for_.begin() + static_cast<std::ptrdiff_t>(lines.first);
-    const auto end = asked_for_.begin() + static_cast<std::ptrdiff_t>(lines.last + 1);
-    if (std::find(begin, end, false) == end) return false;
-    std::fill(begin, end, true);
+    if (lines.first > lines.last || asked_for_.contains(lines.first, lines.last + 1)) return false;
+    asked_for_.add(lines.first, lines.last + 1);
     return true;
 }
 

@@ -31,6 +31,7 @@
 
 #include "cinnabar/types.hpp"
 #include "crashkit/sim/pending_line.hpp"
+#include "crashkit/sim/range_set.hpp"
 #include "crashkit/sim/trace.hpp"
 #include "seam/medium.hpp"
 #include "seam/site.hpp"
@@ -198,7 +199,7 @@ class CrashMedium {
     std::set<uint64_t> sealed_;  // line numbers
     std::optional<std::set<Site>> finders_;
     // By line: this process has flushed or synced it, and nobody has stored to it since.
-    std::vector<bool> asked_for_;
+    RangeSet asked_for_;
     bool asked_for_more_ = false;  // such a line came to be since the last fence
     std::string broken_rule_;
 };

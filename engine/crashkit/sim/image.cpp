@@ -30,6 +30,20 @@ uint64_t hash_of(uint64_t line, const Line& value) {
     return mix(sum);
 }
 
+// Lines of zeros add nothing, so it does not matter which of them are in holes.
+uint64_t hash_of_data(const SparseView& image) {
+    uint64_t sum = 0;
+    image.for_each_page(image.pages(), [&](uint64_t offset, Bytes page) {
+        if (is_zero(page)) return;
+        for (uint64_t index = 0; index < page.size() / kLineBytes; ++index) {
+            const uint64_t line = offset / kLineBytes + index;
+            if (const Line value = line_at(page, index); value != Line())
+                sum ^= hash_of(line, value) ^ hash_of(line, Line());
+        }
+    });
+    return sum;
+}
+
 std::byte* allocate(size_t bytes) {
     CNB_CHECK(bytes > 0 && bytes % kPageBytes == 0, {"bytes", bytes});
     auto* memory = static_cast<std::byte*>(std::aligned_alloc(kPageBytes, bytes));
@@ -56,11 +70,14 @@ Image::Image(std::span<std::byte> memory) : image_(memory) {}
 
 void Image::begin(std::span<const std::byte> live, const PendingLines& pending) {
     CNB_CHECK(live.size() == image_.size(), {"live", live.size()}, {"image", image_.size()});
-    std::memcpy(image_.data(), live.data(), live.size());
-    for (const auto& [line, stores] : pending) put_line(image_, line, stores.durable);
+    if (sparse_ != nullptr)
+        sparse_->assign({live, live_pages_ != nullptr ? *live_pages_ : all_pages(live.size())});
+    else
+        std::memcpy(image_.data(), live.data(), live.size());
+    for (const auto& [line, stores] : pending) store(line, stores.durable);
     if (!work_.empty()) std::memcpy(work_.data(), image_.data(), image_.size());
     stored_.clear();
-    hash_ = hash_of(image_);
+    hash_ = sparse_ != nullptr ? hash_of_data(sparse_->view()) : hash_of(image_);
     proxies_.clear();
     if (sectors_ != nullptr)
         for (const auto& [line, stores] : pending) put(line, stores.durable);
@@ -85,8 +102,13 @@ void Image::put_plain(uint64_t line, const Line& value) {
     const Line before = line_at(image(), line);
     if (before == value) return;
     hash_ ^= hash_of(line, before) ^ hash_of(line, value);
-    put_line(image_, line, value);
+    store(line, value);
     if (!work_.empty()) put_line(work_, line, value);
+}
+
+void Image::store(uint64_t line, const Line& value) {
+    if (sparse_ != nullptr) sparse_->add_pages(line * kLineBytes, kLineBytes);
+    put_line(image_, line, value);
 }
 
 void Image::stored(uint64_t offset, size_t length) {

@@ -13,6 +13,7 @@
 
 #include "crashkit/sim/pending_line.hpp"
 #include "crashkit/sim/sectors.hpp"
+#include "crashkit/sim/sparse_bytes.hpp"
 
 namespace cinnabar::sim {
 
@@ -24,6 +25,8 @@ class Image {
     explicit Image(size_t bytes);  // a multiple of the page size
     // In memory of the caller's, where somebody else looks at it: there are no bytes() then.
     explicit Image(std::span<std::byte> memory);
+    // The same for sparse memory, whose holes it leaves alone. Its hash() is not that of hash_of().
+    explicit Image(SparseBytes& memory) : sparse_(&memory), image_(memory.bytes()) {}
 
     // From here on: a crash of `live` in which nothing pending survived.
     void begin(std::span<const std::byte> live, const PendingLines& pending);
@@ -31,11 +34,15 @@ class Image {
     // From the next begin() on, the pending lines are the proxies of these sectors, which must
     // outlive that use. With nullptr they are plain lines.
     void use_sectors(const Sectors* sectors) { sectors_ = sectors; }
+    // Likewise, `live` holds zeros outside of these pages. Only an image in sparse memory uses
+    // that.
+    void use_pages(const RangeSet* pages) { live_pages_ = pages; }
 
     void put(uint64_t line, const Line& value);
     Line line(uint64_t line) const;
 
     std::span<const std::byte> image() const { return image_; }
+    SparseView view() const { return sparse_ != nullptr ? sparse_->view() : SparseView(image_); }
     // The same, for recovery to work on. Whoever stores to it says where, before undo().
     std::span<std::byte> bytes() { return work_; }
     void stored(uint64_t offset, size_t length);
@@ -50,7 +57,10 @@ class Image {
     using Memory = std::unique_ptr<std::byte, Free>;
 
     void put_plain(uint64_t line, const Line& value);
+    void store(uint64_t line, const Line& value);
 
+    SparseBytes* sparse_ = nullptr;
+    const RangeSet* live_pages_ = nullptr;
     const Sectors* sectors_ = nullptr;
     std::map<uint64_t, Line> proxies_;  // the content that was last put into each proxy
     Memory owned_image_;
