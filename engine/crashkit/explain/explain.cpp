@@ -170,7 +170,7 @@ Finding explain(Failure failure, crash::Violation& violation) {
     replay.crash_point = violation.crash_point;
     replay.set_lines(failure.all_pending != nullptr ? *failure.all_pending : failure.pending,
                      lines);
-    replay.sum = sum_of(failure.image.image());
+    replay.sum = sum_of(failure.image.view());
     violation.replay = replay.text();
     return finding;
 }
@@ -310,7 +310,7 @@ Result<void> put_replayed(const Replay& replay, uint32_t workload, std::span<con
                        "to that crash point have different offsets or call sites");
     image.begin(live, pending);
     Reducer(pending, image, {}, 0).put(replay.all_survives, *lines);
-    if (sum_of(image.image()) != replay.sum)
+    if (sum_of(image.view()) != replay.sum)
         return invalid("the workload produces a different image than the replay token '" +
                        replay.text() +
                        "': it now stores different values, such as timestamps or random numbers");

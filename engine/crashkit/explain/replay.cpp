@@ -133,8 +133,8 @@ std::optional<Replay> Replay::parse(std::string_view text) {
     return replay;
 }
 
-uint32_t sum_of(std::span<const std::byte> image) {
-    return crc32c(~uint32_t{0}, image.data(), image.size());
+uint32_t sum_of(const sim::SparseView& image) {
+    return image.checksum(~uint32_t{0});
 }
 
 uint32_t build_of_program() {

@@ -12,6 +12,7 @@
 #include <string_view>
 
 #include "crashkit/sim/pending_line.hpp"
+#include "crashkit/sim/sparse_bytes.hpp"
 
 namespace cinnabar::explain {
 
@@ -38,7 +39,10 @@ struct Replay {
     static std::optional<Replay> parse(std::string_view text);
 };
 
-uint32_t sum_of(std::span<const std::byte> image);
+uint32_t sum_of(const sim::SparseView& image);
+inline uint32_t sum_of(std::span<const std::byte> image) {
+    return sum_of(sim::SparseView(image));
+}
 // Of the running program's build: another one has, but for accidents, another number.
 uint32_t build_of_program();
 

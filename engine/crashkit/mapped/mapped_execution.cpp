@@ -1,6 +1,5 @@
 // A run over a region or a mapped file, as the search sees it. Each walk plays the run's events.
 #include <algorithm>
-#include <cstring>
 
 #include "crashkit/explain/earlier.hpp"
 #include "crashkit/explain/violation.hpp"
@@ -65,9 +64,9 @@ class MappedExecution final : public Execution {
     MappedExplainer explainer_{subject_, options_, judge_};
     std::optional<MappedModel> model_;
     std::optional<PointTurns> turns_;
-    KnownLosses known_losses_;     // It stays empty unless the search keeps going.
-    std::span<std::byte> memory_;  // of the image, shared with the workers
-    Report report_;                // what the search does not count
+    KnownLosses known_losses_;            // It stays empty unless the search keeps going.
+    sim::SparseBytes* memory_ = nullptr;  // of the image, shared with the workers
+    Report report_;                       // what the search does not count
     uint64_t probes_ = 0;
     uint64_t written_images_ = 0;
     uint64_t failing_in_recoveries_ = 0;
@@ -105,7 +104,7 @@ void MappedExecution::visit(const std::string& where) {
     if (purpose_.earlier && number >= purpose_.earlier->before) return;
     if (!search_.is_open(number, turns_ ? turns_->delay_of(number) : 0)) return;
     const auto begin = TimeBudget::Clock::now();
-    sim::Image image(memory_);
+    sim::Image image(*memory_);
     const sim::PendingLines& lines = model_->pending_for(image);
     judge_.move_to(model_->printed());
     if (purpose_.earlier)
@@ -212,19 +211,19 @@ void MappedExecution::crash_recovery(const MappedPoint& point) {
         if (value != stores.durable) survived[line] = value;
     }
     token.set_lines(point.all_lines, survived);
-    token.sum = explain::sum_of(memory_);
+    token.sum = explain::sum_of(memory_->view());
     Violation crash = explainer_.crash_at(point, false);
     crash.replay = token.text();
 
-    const std::vector<std::byte> image(memory_.begin(), memory_.end());
+    const sim::SparseBytes image(memory_->view());
     ++report_.recoveries_crashed;
-    if (const auto recovery = subject_.record_recovery(memory_, model_->domain()))
+    if (const auto recovery = subject_.record_recovery(image.view(), model_->domain()))
         search_recovery(point, *recovery, crash);
     else if (!recovery.error().message.empty())
         remark(kInjectionStopped + recovery.error().message);
     // The recovery may have resized its file.
     if (const auto memory = subject_.workers.image(image.size()))
-        std::memcpy(memory->data(), image.data(), image.size());
+        (*memory)->assign(image.view());
     else
         judge_.fail(memory.error());
     report_.recovery_seconds +=
@@ -375,7 +374,7 @@ Report MappedExecution::report() const {
     report.seconds = report_.seconds - report_.recovery_seconds;
     if (report.seconds > 0)
         report.images_per_s = static_cast<double>(report.images_distinct) / report.seconds;
-    report.region_bytes = memory_.size();
+    report.region_bytes = memory_ == nullptr ? 0 : memory_->size();
     if (turns_) {
         report.places = turns_->places();
         report.places_tried = turns_->places_tried(search_);

@@ -79,10 +79,9 @@ Explanation MappedExplainer::reduce(const MappedPoint& point, const Verdict& ver
     one.violation.source = point.model.what_is_missing(one.finding);
     one.trace = point.model.trace();
     if (one.trace) keep_for_page(one.finding, failure, *one.trace, one.violation);
-    if (const auto image = point.image.image(); !options_.image_folder.empty())
-        one.write_image = [bytes = std::vector(image.begin(), image.end())](const auto& path) {
-            return explain::write_file(path, bytes);
-        };
+    if (!options_.image_folder.empty())
+        one.write_image = [copy = std::make_shared<sim::SparseBytes>(point.image.view())](
+                              const auto& path) { return explain::write_file(path, copy->view()); };
     restore();
     return one;
 }

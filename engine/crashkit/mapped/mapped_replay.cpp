@@ -1,6 +1,4 @@
 // Rebuilds the image that a replay line names, by playing the run up to its crash point.
-#include <cstring>
-
 #include "crashkit/mapped/mapped_subject.hpp"
 #include "crashkit/mapped/model/mapped_model.hpp"
 
@@ -8,20 +6,19 @@ namespace cinnabar::crash {
 
 namespace {
 
-Result<void> put_image(const explain::Replay& token, MappedModel& model,
-                       std::vector<std::byte>& bytes) {
+Result<void> put_image(const explain::Replay& token, MappedModel& model, sim::SparseBytes& bytes) {
     if (auto same = explain::check_build(token, model.build()); !same) return same;
-    bytes.resize(model.live().size());
-    sim::Image image{std::span(bytes)};
+    bytes = sim::SparseBytes(model.live().size());
+    sim::Image image(bytes);
     return explain::put_replayed(token, model.shape(), model.live(), model.pending_for(image),
                                  image);
 }
 
 // `model` is left at the token's crash point, at which `show` is called if it is set.
-Result<std::vector<std::byte>> image_in(const Play& play, const explain::Replay& token,
-                                        std::optional<MappedModel>& model,
-                                        const std::function<Result<void>(uint64_t)>& show = {}) {
-    std::vector<std::byte> bytes;
+Result<sim::SparseBytes> image_in(const Play& play, const explain::Replay& token,
+                                  std::optional<MappedModel>& model,
+                                  const std::function<Result<void>(uint64_t)>& show = {}) {
+    sim::SparseBytes bytes;
     model.reset();
     std::optional<Result<void>> outcome;
     const auto on_crash_point = [&](const std::string&) {
@@ -61,7 +58,7 @@ Result<std::vector<explain::Replay>> tokens_of(std::string_view line) {
     return std::vector{*first, *second};
 }
 
-Result<std::vector<std::byte>> replay_mapped(const MappedSubject& subject, std::string_view line) {
+Result<sim::SparseBytes> replay_mapped(const MappedSubject& subject, std::string_view line) {
     const auto tokens = tokens_of(line);
     if (!tokens) return fail(tokens.error());
     if (tokens->size() > 1 && !subject.record_recovery)
@@ -73,8 +70,8 @@ Result<std::vector<std::byte>> replay_mapped(const MappedSubject& subject, std::
     if (!image || tokens->size() == 1) return image;
     const auto memory = subject.workers.image(image->size());
     if (!memory) return fail(memory.error());
-    std::memcpy(memory->data(), image->data(), image->size());
-    const auto recovery = subject.record_recovery(*memory, model->domain());
+    (*memory)->assign(image->view());
+    const auto recovery = subject.record_recovery(image->view(), model->domain());
     if (!recovery) return fail(recovery.error());
     return image_in(*recovery, tokens->back(), model);
 }

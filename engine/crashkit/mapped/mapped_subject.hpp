@@ -28,8 +28,7 @@ struct MappedSubject {
     const History& history;  // as it is at the event that is played
     // Records the recovery of this image, which is in the workers' memory. It is not set if the
     // stores of a recovery cannot be traced. Errors: io.
-    std::function<Result<Play>(std::span<const std::byte> image, Domain domain)> record_recovery =
-        {};
+    std::function<Result<Play>(const sim::SparseView& image, Domain domain)> record_recovery = {};
     // For a command: its whole output, and a function that makes recoveries see only this much of
     // it. Errors: io.
     std::string_view output = {};
@@ -52,6 +51,6 @@ Result<Report> test_mapped(const MappedSubject& subject, const Options& options,
 // The tokens of a replay line, of which a second one is for the recovery. Errors: invalid_argument.
 Result<std::vector<explain::Replay>> tokens_of(std::string_view line);
 // Errors: invalid_argument (the line is malformed, or of another build or workload), io.
-Result<std::vector<std::byte>> replay_mapped(const MappedSubject& subject, std::string_view line);
+Result<sim::SparseBytes> replay_mapped(const MappedSubject& subject, std::string_view line);
 
 }  // namespace cinnabar::crash

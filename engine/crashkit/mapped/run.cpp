@@ -52,7 +52,7 @@ Result<MappedSubject> Run::start() {
     };
     MappedSubject subject{play, workers_, test_.check, history_};
     if (workers_.can_record())
-        subject.record_recovery = [this](auto, Domain domain) -> Result<Play> {
+        subject.record_recovery = [this](auto&, Domain domain) -> Result<Play> {
             auto recording = workers_.record(domain);
             if (!recording) return fail(recording.error());
             return [bytes = std::move(*recording)](const Sink& sink) {
@@ -93,7 +93,9 @@ Result<Report> Run::search() {
 Result<std::vector<std::byte>> Run::image_of(std::string_view replay) {
     const auto subject = start();
     if (!subject) return fail(subject.error());
-    return replay_mapped(*subject, replay);
+    return replay_mapped(*subject, replay).map([](const sim::SparseBytes& image) {
+        return std::vector(image.bytes().begin(), image.bytes().end());
+    });
 }
 
 Run::Watch Run::watch_of(Region& region) {
@@ -104,7 +106,7 @@ Run::Watch Run::watch_of(Region& region) {
             std::memcpy(lent->bytes().data(), before.data(), before.size());
         };
         const std::unique_ptr<Region, decltype(give_back)> lent(&region, give_back);
-        recorder.attach(region.bytes(), before, region.domain());
+        recorder.attach(region.bytes(), sim::SparseView(before), region.domain());
         region.recorder_ = &recorder;
         const HookedStores hooked(region.bytes(), 0, recorder);
         workload();

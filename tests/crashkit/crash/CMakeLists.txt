@@ -4,7 +4,7 @@ cinnabar_tests_start(cinnabar_program)
 cinnabar_test(kit SOURCES bad_input_test.cpp bad_recovery_test.cpp budget_test.cpp
                           cause_test.cpp interrupted_test.cpp json_test.cpp oracle_test.cpp
                           recovery_crash_test.cpp region_test.cpp report_test.cpp
-                          unavailable_test.cpp violation_page_test.cpp
+                          token_sums_test.cpp unavailable_test.cpp violation_page_test.cpp
               LIBRARIES crash nlohmann_json::nlohmann_json LABELS crash UNOPTIMISED)
 
 # A structure with plain stores, compiled with hooks.

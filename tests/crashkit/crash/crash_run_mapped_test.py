@@ -6,6 +6,7 @@ import sys
 import tempfile
 import unittest
 from pathlib import Path
+from unittest import mock
 
 from crash_run import CrashRun, IO, OK, PROGRAM, USAGE, VIOLATION
 
@@ -233,6 +234,13 @@ class Libpmemobj(CrashRun):
         self.assertRegex(self.violation("unadded")["order"],
                          r"; offset \d+ was changed inside a libpmemobj transaction without being "
                          "added to it$")
+
+    def test_a_sparse_pool_that_is_larger_than_the_memory_limit_stays_sparse(self):
+        with open(self.file, "wb") as file:
+            file.truncate(2 << 30)
+        with mock.patch.dict(os.environ, PMEMOBJ_CONF="fallocate.at_create=0"):
+            self.assertIn("without being added to it", self.violation("unadded")["order"])
+        self.assertLess(os.stat(self.file).st_blocks * 512, 64 << 20)
 
     def test_a_store_before_the_transaction_is_not_called_that(self):
         self.assertNotIn("transaction", self.violation("early")["order"])

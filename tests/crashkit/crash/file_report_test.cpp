@@ -341,7 +341,7 @@ TEST(FileReport, AFileThatIsTooLargeToBeKept) {
 #else
     const Folder folder;
     const std::string path = folder.file("words");
-    constexpr auto terabytes = int64_t{1} << 46;
+    constexpr auto terabytes = int64_t{1} << 57;  // No address space is so large.
     crash::Test test = file_test(path);
     test.workload = [&](crash::History&) {
         const int file = ::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);

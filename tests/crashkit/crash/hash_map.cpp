@@ -1,11 +1,12 @@
 // A hash map in a libpmemobj pool, as a workload for `cinnabar crash run`.
 //
-//   hash_map create POOL     creates an empty map
+//   hash_map create POOL     creates an empty map, in the whole file if that exists
 //   hash_map insert POOL     inserts one key in a transaction, and prints it
 //   hash_map unadded POOL    does the same, but does not add the count to the transaction
 //   hash_map early POOL      does the same, but raises the count before the transaction begins
 //   hash_map check IMAGE     compares the count with the entries and with the standard input
 #include <libpmemobj.h>
+#include <unistd.h>
 
 #include <array>
 #include <cstdint>
@@ -58,7 +59,8 @@ int check(const Map& map) {
 int main(int count, char** words) {
     if (count != 3) return 3;
     const std::string_view how = words[1];
-    PMEMobjpool* pool = how == "create" ? pmemobj_create(words[2], "map", PMEMOBJ_MIN_POOL, 0600)
+    const size_t bytes = ::access(words[2], F_OK) == 0 ? 0 : PMEMOBJ_MIN_POOL;
+    PMEMobjpool* pool = how == "create" ? pmemobj_create(words[2], "map", bytes, 0600)
                                         : pmemobj_open(words[2], "map");
     if (pool == nullptr) return 2;
     Map& map = *static_cast<Map*>(pmemobj_direct(pmemobj_root(pool, sizeof(Map))));

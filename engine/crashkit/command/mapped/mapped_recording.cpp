@@ -71,8 +71,8 @@ Result<void> MappedRecording::play(const Sink& sink,
     return played;
 }
 
-std::string MappedRecording::last_image() const {
-    std::string image;
+sim::SparseBytes MappedRecording::last_image() const {
+    sim::SparseBytes image;
     (void)play([&](const Event& event) { apply_to_image(event, image); });
     return image;
 }

@@ -6,6 +6,7 @@
 #include "crashkit/command/mapped/place_names.hpp"
 #include "crashkit/mapped/record/events.hpp"
 #include "crashkit/mapped/record/notes.hpp"
+#include "crashkit/sim/sparse_bytes.hpp"
 
 namespace cinnabar::crash::command {
 
@@ -30,7 +31,7 @@ class MappedRecording {
     // events.
     Result<void> play(const Sink& sink, const std::function<void(uint64_t)>& on_date = {}) const;
     // The file with all of the recorded stores.
-    std::string last_image() const;
+    sim::SparseBytes last_image() const;
 
   private:
     void summarise();

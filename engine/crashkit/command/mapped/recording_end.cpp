@@ -9,7 +9,7 @@
 namespace cinnabar::crash::command {
 
 std::string missing_end_of(const std::string& recording_path, const os::File& tested) {
-    std::string recorded;
+    sim::SparseBytes recorded;
     uint64_t sector_bytes = 0;
     bool has_problem = false;
     const auto played =
@@ -22,16 +22,16 @@ std::string missing_end_of(const std::string& recording_path, const os::File& te
     const auto status = tested.status();
     if (!played || has_problem || !status || (named && !os::is_same_file(named, *status)))
         return "";
-    const auto content = explain::read_file(tested);
-    if (!content || content->empty() || content->size() != recorded.size()) return "";
+    const auto content = explain::read_sparse_file(tested);
+    if (!content || content->size() == 0 || content->size() != recorded.size()) return "";
 
     std::string missing;
     Recorder recorder([&](const Event& event) {
         if (event.kind > Event::Kind::content) missing += encoded(event);
     });
     recorder.tear_by(sector_bytes);
-    recorder.attach(std::as_bytes(std::span(*content)), std::as_bytes(std::span(recorded)),
-                    Domain::cache_line);
+    recorder.find_data_with([&] { return content->view().pages(); });
+    recorder.attach(content->bytes(), recorded.view(), Domain::cache_line);
     recorder.end();
     return missing;
 }

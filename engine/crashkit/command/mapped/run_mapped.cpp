@@ -123,7 +123,7 @@ class CommandTest {
             .workers = *workers_,
             .check = [this](auto, auto&) { return verdict_on_last_recovery(); },
             .history = history_,
-            .record_recovery = [this](auto image, Domain) { return record_recovery(image); },
+            .record_recovery = [this](auto& image, Domain) { return record_recovery(image); },
             .output = recording_.output(),
             .show_output =
                 [this](uint64_t length) {
@@ -169,15 +169,14 @@ class CommandTest {
     // One traced recovery shows which of them the command needs. The others are left alone.
     Result<void> choose_side_files() {
         if (side_files_.empty()) return {};
-        const std::string path = request_.image_folder() + "/cinnabar-image",
-                          image = recording_.last_image();
+        const std::string path = request_.image_folder() + "/cinnabar-image";
         const auto become = [&] {
             ::setpgid(0, 0);  // The command may signal its whole process group.
             command_.become(path, ::open("/dev/null", O_WRONLY));
         };
         ::unlink(path.c_str());
         const auto ending =
-            explain::write_file(path, std::as_bytes(std::span(image)))
+            explain::write_file(path, recording_.last_image().view())
                 .and_then([&] { return command_.set_input(recording_.output()); })
                 .and_then([&] {
                     return run_to_end(
@@ -195,7 +194,7 @@ class CommandTest {
 
     // It runs where the other recoveries run, so a path that it stores stays valid. The worker
     // creates its own file there again.
-    Result<Play> record_recovery(std::span<const std::byte> image) {
+    Result<Play> record_recovery(const sim::SparseView& image) {
         if (os::Interruption::has_come()) return fail(Errc::io, "");
         const Notes notes{request_.notes().path_of("inside.")};
         const std::string path = request_.image_folder() + "/cinnabar-image";
@@ -554,7 +553,7 @@ Result<void> replay_file(const RunRequest& request) {
     const auto image = replay_mapped(*subject, request.replay);
     if (os::Interruption::has_come()) return fail(Errc::io, os::Interruption::text());
     if (!image) return fail(image.error());
-    return explain::write_file(request.replayed_file, *image);
+    return explain::write_file(request.replayed_file, image->view());
 }
 
 }  // namespace cinnabar::crash::command

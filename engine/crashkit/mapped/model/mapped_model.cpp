@@ -1,7 +1,6 @@
 #include "crashkit/mapped/model/mapped_model.hpp"
 
 #include <algorithm>
-#include <cstring>
 #include <sstream>
 
 #include "base/check.hpp"
@@ -16,6 +15,21 @@ using sim::kLineBytes;
 using sim::Trace;
 using sim::Unit;
 
+namespace {
+
+// A trace shows only lines that were stored to, and an fsync flushes all lines of the pool.
+void add_lines_with_data(const sim::RangeSet& pages, Event::Range range,
+                         std::vector<uint64_t>& lines) {
+    using format::kPageBytes;
+    const uint64_t limit = range.offset + range.length;
+    for (const auto& [first, end] : pages.within(range.offset / kPageBytes, limit / kPageBytes + 1))
+        for (uint64_t line = std::max(range.offset, first * kPageBytes) / kLineBytes;
+             line * kLineBytes < std::min(limit, end * kPageBytes); ++line)
+            lines.push_back(line);
+}
+
+}  // namespace
+
 MappedModel::MappedModel(const Event& attach, OnCrashPoint on_crash_point,
                          std::optional<explain::Fix> fix, bool is_traced)
     : on_crash_point_(std::move(on_crash_point)),
@@ -23,11 +37,8 @@ MappedModel::MappedModel(const Event& attach, OnCrashPoint on_crash_point,
       trace_(is_traced ? std::make_shared<Trace>() : nullptr),
       if_nothing_forces_(attach.text),
       build_(attach.build),
-      memory_(static_cast<std::byte*>(std::aligned_alloc(format::kPageBytes, attach.number)),
-              std::free),
-      medium_({memory_.get(), attach.number}, attach.domain) {
-    CNB_CHECK(memory_ != nullptr, {"bytes", attach.number});
-    std::memset(memory_.get(), 0, attach.number);
+      memory_(attach.number),
+      medium_(memory_.bytes(), attach.domain) {
     medium_.on_crash_point([this](Site place) { crash_point(text_of(place)); });
 }
 
@@ -55,10 +66,10 @@ void MappedModel::apply(const Event& event) {
     if (event.kind == Event::Kind::content) {
         CNB_CHECK(!has_content_);
         for (const auto& [range, bytes] : parts_of(event))
-            std::memcpy(memory_.get() + range.offset, bytes, range.length);
+            memory_.write(range.offset, {bytes, range.length});
         return;
     }
-    if (!std::exchange(has_content_, true)) shape_ = crc32c(0, live().data(), live().size());
+    if (!std::exchange(has_content_, true)) shape_ = memory_.view().checksum(0);
     if (event.kind == Event::Kind::print) return print(event.bytes);
     sector_bytes_ = event.sector_bytes;
     medium_.act_as(event.thread);
@@ -74,7 +85,7 @@ void MappedModel::apply(const Event& event) {
         case Event::Kind::flush: return apply_flush(event, place);
         case Event::Kind::fence: medium_.fence(place); return note(Trace::Kind::fence, {}, place);
         case Event::Kind::sync:
-            (void)medium_.sync(place, memory_.get() + range.offset, range.length);
+            (void)medium_.sync(place, memory_.bytes().data() + range.offset, range.length);
             return note(Trace::Kind::sync, {}, place);
         case Event::Kind::begin: note(Trace::Kind::begin, {}, place); break;
         case Event::Kind::acknowledge:
@@ -91,10 +102,10 @@ void MappedModel::apply_flush(const Event& event, Site place) {
     const Range range = event.ranges.at(0);
     if (event.makes_durable()) {
         line_of_clflush_ = range.offset / kLineBytes;
-        medium_.flush_in_order(place, memory_.get() + range.offset);
+        medium_.flush_in_order(place, memory_.bytes().data() + range.offset);
         line_of_clflush_.reset();
     } else {
-        medium_.flush(place, memory_.get() + range.offset, range.length);
+        medium_.flush(place, memory_.bytes().data() + range.offset, range.length);
         if (has_instructions_)
             flushes_.add(medium_.pending(), range.offset, range.length, medium_.next_sequence(),
                          place);
@@ -161,7 +172,8 @@ void MappedModel::store(std::span<const Part> parts, Unit::Kind kind, Site place
     std::vector<Range> ranges;
     for (const auto& [range, bytes] : parts) {
         ranges.push_back(range);
-        std::byte* to = memory_.get() + range.offset;
+        memory_.add_pages(range.offset, range.length);
+        std::byte* to = memory_.bytes().data() + range.offset;
         if (kind == Unit::Kind::non_temporal) {
             medium_.copy_nt(place, to, bytes, range.length);
         } else if (kind == Unit::Kind::word &&
@@ -179,9 +191,9 @@ void MappedModel::insert_fix(std::span<const Part> parts, Site place) {
     for (const Part& part : parts) {
         const Range range = whole_sectors(part.range);
         if (domain() == Domain::page)
-            (void)medium_.sync(place, memory_.get() + range.offset, range.length);
+            (void)medium_.sync(place, memory_.bytes().data() + range.offset, range.length);
         else
-            medium_.flush(place, memory_.get() + range.offset, range.length);
+            medium_.flush(place, memory_.bytes().data() + range.offset, range.length);
     }
     if (domain() != Domain::page) medium_.fence(place);
     is_inserting_ = false;
@@ -210,9 +222,7 @@ void MappedModel::note(Trace::Kind kind, const std::vector<Range>& ranges, Site 
     shape_ = crc32c(shape_, text.data(), text.size());
     for (const Range& range : ranges) {
         shape_ = crc32c(shape_, &range, sizeof range);
-        for (uint64_t line = range.offset / kLineBytes;
-             trace_ && line * kLineBytes < range.offset + range.length; ++line)
-            lines.push_back(line);
+        if (trace_) add_lines_with_data(memory_.view().pages(), range, lines);
     }
     if (trace_) trace_->add(kind, text, std::move(lines), medium_.pending(), domain());
 }
@@ -231,6 +241,7 @@ void MappedModel::crash_point(const std::string& where) {
 const sim::PendingLines& MappedModel::pending_for(sim::Image& image) {
     const bool has_sectors = sector_bytes_ >= kLineBytes;
     if (has_sectors) sectors_ = sim::by_sectors(medium_.pending(), sector_bytes_, write_starts_);
+    image.use_pages(&memory_.view().pages());
     image.use_sectors(has_sectors ? &sectors_.sectors : nullptr);
     return has_sectors ? sectors_.proxies : medium_.pending();
 }

@@ -5,7 +5,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <cstdlib>
 #include <functional>
 #include <map>
 #include <memory>
@@ -23,6 +22,7 @@
 #include "crashkit/mapped/record/events.hpp"
 #include "crashkit/sim/crash_medium.hpp"
 #include "crashkit/sim/sectors.hpp"
+#include "crashkit/sim/sparse_bytes.hpp"
 
 namespace cinnabar::crash {
 
@@ -90,7 +90,7 @@ class MappedModel {
     const std::shared_ptr<sim::Trace> trace_;
     const std::string if_nothing_forces_;
     const uint32_t build_;
-    const std::unique_ptr<std::byte, decltype(&std::free)> memory_;
+    sim::SparseBytes memory_;
     sim::CrashMedium medium_;
     std::vector<std::string> places_{""};
     std::map<std::string, Site> numbers_of_places_;

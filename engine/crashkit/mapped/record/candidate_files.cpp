@@ -7,9 +7,6 @@
 #include <cstdio>
 #include <filesystem>
 
-#include "crashkit/explain/image_file.hpp"
-#include "crashkit/mapped/record/file_before.hpp"
-
 namespace cinnabar::crash {
 
 CandidateFiles::CandidateFiles(const std::string& path) : path_(without_links(path)) {
@@ -27,7 +24,7 @@ CandidateFiles::CandidateFiles(const std::string& path) : path_(without_links(pa
             were_there_.insert(at->path().string());
     }
     if (!std::filesystem::is_regular_file(openable(path_), error)) return;
-    before_ = explain::read_file(os::File::open_quietly(openable(path_)));
+    before_ = content_of(os::File::open_quietly(openable(path_)));
     if (!before_ || ::stat(openable(path_).c_str(), &status_before_) != 0) return;
     for (const ProcessMapping& mapping : shared_mappings_in()) {
         if ((mapping.protection & PROT_WRITE) == 0 || !includes(mapping.path)) continue;
@@ -71,7 +68,7 @@ void CandidateFiles::note_mapping(int file, const void* at) {
         const int flags = ::fcntl(file, F_GETFL);
         ::fcntl(file, F_SETFL, flags & ~O_DIRECT);  // A direct read would need an aligned buffer.
         try {
-            noted_.contents[number] = explain::read_file({file, {}});
+            noted_.contents[number] = content_of({file, {}});
         } catch (const std::bad_alloc&) {
             noted_.contents[number].reset();
         }
@@ -96,16 +93,18 @@ std::vector<ProcessMapping> CandidateFiles::first_mappings() const {
 }
 
 // If no mapping was seen, it is the content before the workload, or zeros for a new file.
-Result<std::string> CandidateFiles::take_first_content(const struct stat& file,
+Result<FileContent> CandidateFiles::take_first_content(const struct stat& file,
                                                        const std::string& name) {
     const std::lock_guard locked(mutex_);
     const FileNumber number(file.st_dev, file.st_ino);
     if (const auto noted = noted_.contents.find(number); noted != noted_.contents.end()) {
-        if (auto& content = noted->second) return std::move(*content);
+        if (noted->second) return std::move(noted->second);
         return fail(Errc::io, "out of memory for the initial contents of '" + name + "'");
     }
     if (std::ranges::count(noted_.others, number) == 0)
-        return before_ && os::is_same_file(file, status_before_) ? *before_ : "";
+        return before_ && os::is_same_file(file, status_before_)
+                   ? before_
+                   : std::make_shared<sim::SparseBytes>();
     return fail(Errc::invalid_argument,
                 "'" + name + "' was renamed after it was mapped, so its earlier flushes and " +
                     "fences were not traced: map it again after the rename");

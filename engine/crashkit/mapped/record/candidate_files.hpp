@@ -12,6 +12,7 @@
 #include <string_view>
 
 #include "cinnabar/result.hpp"
+#include "crashkit/mapped/record/file_before.hpp"
 #include "crashkit/mapped/record/process_mappings.hpp"
 
 namespace cinnabar::crash {
@@ -37,12 +38,12 @@ class CandidateFiles {
     std::optional<ProcessMapping> first_mapping(const struct stat& file) const;
     std::vector<ProcessMapping> first_mappings() const;
     // It can be called once. Errors: io (no memory), invalid_argument (the content is unknown).
-    Result<std::string> take_first_content(const struct stat& file, const std::string& name);
+    Result<FileContent> take_first_content(const struct stat& file, const std::string& name);
 
   private:
     using FileNumber = std::pair<dev_t, ino_t>;
     struct Noted {
-        std::map<FileNumber, std::optional<std::string>> contents;  // Nothing without memory.
+        std::map<FileNumber, FileContent> contents;  // It is null if memory ran out.
         std::map<FileNumber, ProcessMapping> mappings;
         std::array<FileNumber, 256> others = {};  // The last files that had other names.
         size_t other_count = 0;
@@ -52,7 +53,7 @@ class CandidateFiles {
     std::string descriptor_path_;  // A file in memory opens only by this one.
     bool is_directory_ = false;
     std::set<std::string> were_there_;
-    std::optional<std::string> before_;  // The content before the workload, if there was a file.
+    FileContent before_;  // The content before the workload, if there was a file.
     struct stat status_before_ = {};
     mutable std::mutex mutex_;  // It guards the rest.
     Noted noted_;

@@ -35,11 +35,15 @@ std::string without_links(const std::string& path) {
     return at;
 }
 
+FileContent content_of(const os::File& file) {
+    auto content = explain::read_sparse_file(file);
+    return content ? std::make_shared<sim::SparseBytes>(std::move(*content)) : nullptr;
+}
+
 FileBefore::FileBefore(const std::string& path) : path_(path) {
     std::error_code error;
     const auto status = std::filesystem::status(path, error);
-    if (std::filesystem::is_regular_file(status))
-        bytes_ = explain::read_file(os::File::open_quietly(path));
+    if (std::filesystem::is_regular_file(status)) bytes_ = content_of(os::File::open_quietly(path));
     can_be_put_back_ = bytes_ || status.type() == std::filesystem::file_type::not_found;
 }
 
@@ -47,7 +51,7 @@ Result<void> FileBefore::put_back() const {
     if (!can_be_put_back_)
         return fail(Errc::invalid_argument,
                     "cannot restore '" + path_ + "': it is a directory, or is unreadable");
-    if (bytes_) return explain::write_file(path_, std::as_bytes(std::span(*bytes_)));
+    if (bytes_) return explain::write_file(path_, bytes_->view());
     std::error_code error;
     std::filesystem::remove(without_links(path_), error);
     if (error) return fail(Errc::io, "'" + path_ + "' cannot be removed: " + error.message());
@@ -55,12 +59,12 @@ Result<void> FileBefore::put_back() const {
 }
 
 std::string FileBefore::mark() const {
-    return bytes_ ? mark_of(path_, *bytes_) : "";
+    return bytes_ ? mark_of(path_, bytes_->view()) : "";
 }
 
-std::string FileBefore::mark_of(const std::string& path, const std::string& bytes) {
-    return path + " " + std::to_string(bytes.size()) + " " +
-           std::to_string(explain::sum_of(std::as_bytes(std::span(bytes))));
+std::string FileBefore::mark_of(const std::string& path, const sim::SparseView& content) {
+    return path + " " + std::to_string(content.size()) + " " +
+           std::to_string(explain::sum_of(content));
 }
 
 Result<void> FileBefore::keep_in(const std::string& folder) const {
@@ -69,8 +73,7 @@ Result<void> FileBefore::keep_in(const std::string& folder) const {
     std::error_code failed;
     std::filesystem::create_directory(folder, failed);
     if (bytes_)
-        if (auto written = explain::write_file(copy_in(folder), std::as_bytes(std::span(*bytes_)));
-            !written)
+        if (auto written = explain::write_file(copy_in(folder), bytes_->view()); !written)
             return written;
     const std::string note = std::string(bytes_ ? kFile : kNoFile) + path_;
     return explain::write_file(note_in(folder), std::as_bytes(std::span(note)));
@@ -78,7 +81,7 @@ Result<void> FileBefore::keep_in(const std::string& folder) const {
 
 Result<std::optional<FileBefore>> FileBefore::kept_in(const std::string& folder,
                                                       const std::string& path) {
-    const std::optional<std::string> note = FileBefore(note_in(folder)).bytes_;
+    const auto note = explain::read_file(os::File::open_quietly(note_in(folder)));
     const bool was_there = note == std::string(kFile) + path;
     if (!was_there && note != std::string(kNoFile) + path) return std::nullopt;
     FileBefore kept(was_there ? copy_in(folder) : note_in(folder));

@@ -1,15 +1,22 @@
 // What a file was before a workload, to make it that again before the workload runs once more.
 #pragma once
 
+#include <memory>
 #include <optional>
 #include <string>
 
 #include "cinnabar/result.hpp"
+#include "crashkit/sim/sparse_bytes.hpp"
+#include "os/file.hpp"
 
 namespace cinnabar::crash {
 
 // The path of a file, there or not, to which this one leads.
 std::string without_links(const std::string& path);
+
+using FileContent = std::shared_ptr<const sim::SparseBytes>;
+// Returns null if the file cannot be read.
+FileContent content_of(const os::File& file);
 
 class FileBefore {
   public:
@@ -23,7 +30,7 @@ class FileBefore {
 
     // Another for other bytes, in all likelihood; nothing where there is no file.
     std::string mark() const;
-    static std::string mark_of(const std::string& path, const std::string& bytes);
+    static std::string mark_of(const std::string& path, const sim::SparseView& content);
 
     // For another process: in this folder, which is made, a note of which file it is and whether it
     // was there ("of.txt"), and a copy ("copy") if so. Nothing where it cannot be put back. Errors:
@@ -37,7 +44,7 @@ class FileBefore {
 
   private:
     std::string path_;
-    std::optional<std::string> bytes_;  // nothing: there was no file
+    FileContent bytes_;  // It is null if there was no file.
     bool can_be_put_back_ = false;
 };
 

@@ -179,7 +179,7 @@ bool Foreign::attach(const Mapping& mapping) {
     auto before = candidates_.take_first_content(status_, mapping.path);
     if (!before && before.error().code == Errc::io) return fail(before.error());
     if (!before) return give_up(before.error().message), false;
-    began_with_ = FileBefore::mark_of(given_path_, *before);
+    began_with_ = FileBefore::mark_of(given_path_, (*before)->view());
     const size_t bytes = static_cast<size_t>(status_.st_size);
     if (bytes == 0 || bytes % kPageBytes != 0) {
         give_up("'" + mapping.path + "' has " + std::to_string(bytes) +
@@ -191,13 +191,13 @@ bool Foreign::attach(const Mapping& mapping) {
         return fail(
             {Errc::io, "'" + mapping.path + "' cannot be mapped: " + std::strerror(errno), {}, {}});
     view_ = {static_cast<std::byte*>(view), bytes};
-    before->resize(bytes);  // what was added since is zeros
+    recorder_.find_data_with([this] { return sim::data_pages_of(file_->get(), view_.size()); });
     recorder_.tear_by(sector_bytes_);
     recorder_.disown();
     recorder_.read_while([this] {
         return active() && recorder_.is_owner() && (recorder_.knows_all_stores() || is_there());
     });
-    recorder_.attach(view_, std::as_bytes(std::span(*before)), Domain::cache_line,
+    recorder_.attach(view_, (*before)->view(), Domain::cache_line,
                      tracer_ != nullptr
                          ? "no fence and no msync made anything durable"
                          : "no libpmem call or msync made anything durable, so all stores count as "

@@ -1,7 +1,6 @@
 #include "crashkit/mapped/record/recorder.hpp"
 
 #include <algorithm>
-#include <array>
 #include <cstring>
 
 #include "base/check.hpp"
@@ -19,21 +18,21 @@ thread_local bool thread_awaits_fence = false;
 
 }  // namespace
 
-void Recorder::attach(std::span<const std::byte> memory, std::span<const std::byte> before,
+void Recorder::attach(std::span<const std::byte> memory, const sim::SparseView& before,
                       Domain domain, const char* if_nothing_forces) {
-    CNB_CHECK(!is_attached() && memory.size() == before.size() && memory.size() % kPageBytes == 0);
-    seen_.assign(before.begin(), before.end());
+    CNB_CHECK(!is_attached() && memory.size() % kPageBytes == 0);
+    seen_ = sim::SparseBytes(memory.size());
+    seen_.assign(before);
     emit({.kind = Event::Kind::attach,
           .text = if_nothing_forces,
           .number = memory.size(),
           .domain = domain,
           .build = explain::build_of_program()});
-    for (uint64_t offset = 0; offset < before.size(); offset += kPageBytes) {
-        static constexpr std::array<char, kPageBytes> kZeros = {};
-        const std::string_view page(reinterpret_cast<const char*>(&before[offset]), kPageBytes);
-        if (page != std::string_view(kZeros.data(), kPageBytes))
-            emit({Event::Kind::content, "", 0, {{offset, kPageBytes}}, std::string(page)});
-    }
+    seen_.view().for_each_page(seen_.view().pages(), [this](uint64_t offset, Bytes page) {
+        if (sim::is_zero(page)) return;
+        std::string bytes(reinterpret_cast<const char*>(page.data()), page.size());
+        emit({Event::Kind::content, "", 0, {{offset, kPageBytes}}, std::move(bytes)});
+    });
     memory_ = memory;
 }
 
@@ -95,9 +94,9 @@ void Recorder::flush_in_order(uint64_t offset, const std::string& place) {
 
 std::vector<Recorder::Range> Recorder::all_changes(std::span<const std::byte> image) const {
     std::vector<Range> changes;
-    for (uint64_t page = 0; page < image.size(); page += kPageBytes)
-        if (std::memcmp(&seen_[page], &image[page], kPageBytes) != 0)
-            find_changes(page, image.subspan(page, kPageBytes), changes);
+    const sim::SparseView now(image, data_pages());
+    now.for_each_difference(
+        seen_.view(), [&](uint64_t offset, Bytes page) { find_changes(offset, page, changes); });
     return changes;
 }
 
@@ -107,7 +106,7 @@ std::vector<uint64_t> Recorder::changed_words() const {
     if (!is_seeing() || knows_all_stores_ || threads_.size() > 1) return words;
     for (const Range& range : all_changes(memory_))
         for (uint64_t at = range.offset; at < range.offset + range.length; at += 8)
-            if (std::memcmp(&seen_[at], &memory_[at], 8) != 0) words.push_back(at / 8);
+            if (std::memcmp(&seen_.bytes()[at], &memory_[at], 8) != 0) words.push_back(at / 8);
     return words;
 }
 
@@ -117,7 +116,7 @@ void Recorder::find_changes(uint64_t offset, std::span<const std::byte> words,
     for (uint64_t at = offset, next = 0; at < limit; at = next) {
         next = std::min(limit, (at / kLineBytes + 1) * kLineBytes);
         const std::byte* now = &words[at - offset];
-        const std::byte* before = &seen_[at];
+        const std::byte* before = &seen_.bytes()[at];
         size_t first = 0, end = next - at;  // of the words that differ
         while (first < end && std::memcmp(now + first, before + first, 8) == 0) first += 8;
         while (first < end && std::memcmp(now + end - 8, before + end - 8, 8) == 0) end -= 8;
@@ -147,8 +146,8 @@ Event Recorder::take_store(std::vector<Range> words, Kind kind, const std::strin
                            std::span<const std::byte> source, uint64_t base) {
     std::string bytes;
     for (const auto& [offset, length] : words) {
-        std::memcpy(&seen_[offset], &source[offset - base], length);
-        bytes.append(reinterpret_cast<const char*>(&seen_[offset]), length);
+        seen_.write(offset, source.subspan(offset - base, length));
+        bytes.append(reinterpret_cast<const char*>(&seen_.bytes()[offset]), length);
     }
     return {.kind = Event::Kind::store,
             .text = place,

@@ -19,6 +19,7 @@
 #include "crashkit/mapped/record/events.hpp"
 #include "crashkit/mapped/record/transactions.hpp"
 #include "crashkit/sim/pending_line.hpp"
+#include "crashkit/sim/sparse_bytes.hpp"
 
 namespace cinnabar::crash {
 
@@ -30,8 +31,9 @@ class Recorder {
     explicit Recorder(Sink sink) : sink_(std::move(sink)) {}
 
     // `memory` is the workload's, or another view of it, and `before` is what it held at the start.
-    // Until this call, only problems and errors are recorded.
-    void attach(std::span<const std::byte> memory, std::span<const std::byte> before, Domain domain,
+    // That is cut to the size of `memory`, or filled up with zeros. Until this call, only problems
+    // and errors are recorded.
+    void attach(std::span<const std::byte> memory, const sim::SparseView& before, Domain domain,
                 const char* if_nothing_forces =
                     "the workload never makes anything durable: no fence and no sync");
     bool is_attached() const { return !memory_.empty(); }
@@ -62,6 +64,7 @@ class Recorder {
     void trust_tracer() { knows_all_stores_ = true; }
     bool knows_all_stores() const { return knows_all_stores_; }
     std::span<const std::byte> memory() const { return memory_; }
+    sim::SparseView view() const { return {memory_, data_pages()}; }
     // Like notice(), although the tracer is trusted. It compares with `image`, which may be an
     // earlier state of memory(). Returns whether anything was stored. With Kind::word, the
     // changes of a line are atomic.
@@ -85,6 +88,8 @@ class Recorder {
     void tear_by(uint64_t sector_bytes) { sector_bytes_ = sector_bytes; }
     // The memory is read only while this returns true.
     void read_while(std::function<bool()> readable) { readable_ = std::move(readable); }
+    // It returns the pages of the memory that may hold data now. Without it, all of them may.
+    void find_data_with(std::function<sim::RangeSet()> find) { find_data_ = std::move(find); }
     // Whether the calling thread is the recorded one: the thread that made the recorder, or after
     // disown() the first that asks. If another asks, that is misuse, and nothing more is seen.
     bool is_owner();
@@ -108,6 +113,9 @@ class Recorder {
     bool is_seeing() const {
         return is_attached() && !other_thread_ && (!readable_ || readable_());
     }
+    sim::RangeSet data_pages() const {
+        return find_data_ ? find_data_() : sim::all_pages(memory_.size());
+    }
     void find_changes(uint64_t offset, std::span<const std::byte> words,
                       std::vector<Range>& changes) const;
     std::vector<Range> all_changes(std::span<const std::byte> image) const;
@@ -122,7 +130,8 @@ class Recorder {
 
     const Sink sink_;
     std::span<const std::byte> memory_;
-    std::vector<std::byte> seen_;
+    sim::SparseBytes seen_;
+    std::function<sim::RangeSet()> find_data_;
     std::function<bool()> readable_;
     std::function<void()> before_notice_;
     std::atomic<uint64_t> owner_{this_thread()};

@@ -69,13 +69,14 @@ void RecordingWriter::discard() {
     (void)os::File(file_.get(), path()).resize(0);
 }
 
-void apply_to_image(const Event& event, std::string& image) {
+void apply_to_image(const Event& event, sim::SparseBytes& image) {
     using Kind = Event::Kind;
-    if (event.kind == Kind::attach) image.resize(event.number);
+    if (event.kind == Kind::attach) image = sim::SparseBytes(event.number);
     if (event.kind != Kind::content && event.kind != Kind::store) return;
+    const Bytes bytes = std::as_bytes(std::span(event.bytes));
     size_t used = 0;
     for (const auto& [offset, length] : event.ranges)
-        image.replace(offset, length, event.bytes, std::exchange(used, used + length), length);
+        image.write(offset, bytes.subspan(std::exchange(used, used + length), length));
 }
 
 Result<void> play_recording_file(const std::string& path,

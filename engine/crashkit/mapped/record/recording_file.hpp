@@ -7,6 +7,7 @@
 
 #include "crashkit/mapped/record/events.hpp"
 #include "crashkit/mapped/record/kept_file.hpp"
+#include "crashkit/sim/sparse_bytes.hpp"
 
 namespace cinnabar::crash {
 
@@ -45,7 +46,7 @@ class RecordingWriter {
 };
 
 // Applies an event to the content of the tested file, which is empty at first.
-void apply_to_image(const Event& event, std::string& image);
+void apply_to_image(const Event& event, sim::SparseBytes& image);
 
 // `readable` converts each distinct text of the events. Errors: io.
 Result<void> play_recording_file(const std::string& path,

@@ -31,7 +31,7 @@ std::optional<RecoveredImage::Part> RecoveredImage::attached(std::span<std::byte
     }
     if (image->refused_) return std::nullopt;
     if (!image->told_) {
-        image->recorder_.attach(image->memory_, image->before_, domain);
+        image->recorder_.attach(image->memory_, sim::SparseView(image->before_), domain);
         image->told_.emplace(image->memory_, 0, image->recorder_);
     }
     return Part{&image->recorder_, static_cast<uint64_t>(memory.data() - image->memory_.data())};

@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -11,6 +12,7 @@
 
 #include "crashkit/mapped/recover/unavailable.hpp"
 #include "format/layout.hpp"
+#include "os/file.hpp"
 
 namespace cinnabar::crash {
 
@@ -31,6 +33,14 @@ std::span<std::byte> map(int file, size_t bytes, int protection, int flags, void
     if (at == MAP_FAILED)
         throw Unavailable("cannot map the image: " + std::string(std::strerror(errno)));
     return {static_cast<std::byte*>(at), bytes};
+}
+
+std::string image_path_in(const std::string& folder) {
+    return folder + "/cinnabar-image";
+}
+
+std::string no_space_text(const std::string& path, int error) {
+    return "no space for the image at " + path + ": " + std::strerror(error);
 }
 
 }  // namespace
@@ -76,7 +86,10 @@ bool ImageMemory::drop_copies(bool drop) {
 }
 
 ImageFile::ImageFile(int shared_image, size_t bytes, const std::string& folder)
-    : image_(map(shared_image, bytes, PROT_READ, MAP_SHARED)), folder_(folder) {
+    : shared_image_(shared_image),
+      shared_status_(os::File(shared_image, {}).status()),
+      image_(map(shared_image, bytes, PROT_READ, MAP_SHARED)),
+      folder_(folder) {
     open();
 }
 
@@ -87,16 +100,13 @@ void ImageFile::open() {
         file_ = ::memfd_create("cinnabar-crash-file", MFD_CLOEXEC);
         path_ = "/proc/self/fd/" + std::to_string(file_);
     } else {
-        path_ = folder_ + "/cinnabar-image";
+        path_ = image_path_in(folder_);
         ::unlink(path_.c_str());
         file_ = ::open(path_.c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, kMode);
     }
     if (file_ < 0 || ::ftruncate(file_, static_cast<off_t>(image_.size())) != 0)
         throw Unavailable("cannot create the image file " + path_ + ": " + std::strerror(errno));
-    // Or a store that finds the disk full would end the recovery.
-    if (const int error = ::posix_fallocate(file_, 0, static_cast<off_t>(image_.size()));
-        error != 0)
-        throw Unavailable("no space for the image at " + path_ + ": " + std::strerror(error));
+    // It is writable, so that the recording of a recovery counts the file as mapped from the start.
     bytes_ = map(file_, image_.size(), PROT_READ | PROT_WRITE, MAP_SHARED);
 }
 
@@ -108,17 +118,41 @@ bool ImageFile::is_there() const {
            static_cast<size_t>(by_name.st_size) == image_.size();
 }
 
+// It visits the pages of the shared image. A recovery may have reused that descriptor's number.
+void ImageFile::for_each_difference(const auto& visit) const {
+    const bool is_open = os::is_same_file(os::File(shared_image_, {}).status(), shared_status_);
+    const sim::SparseView image(image_,
+                                sim::data_pages_of(is_open ? shared_image_ : -1, image_.size()));
+    image.for_each_difference({bytes_, sim::data_pages_of(file_, bytes_.size())}, visit);
+}
+
 bool ImageFile::written() {
-    return !is_there() || std::memcmp(bytes_.data(), image_.data(), image_.size()) != 0;
+    if (!is_there()) return true;
+    bool differs = false;
+    for_each_difference([&](uint64_t, Bytes) { differs = true; });
+    return differs;
 }
 
 void ImageFile::renew() {
     if (!is_there()) open();
-    for (size_t page = 0; page < image_.size(); page += kPageBytes) {
-        const size_t length = std::min(kPageBytes, image_.size() - page);
-        if (std::memcmp(bytes_.data() + page, image_.data() + page, length) != 0)
-            std::memcpy(bytes_.data() + page, image_.data() + page, length);
-    }
+    for_each_difference([this](uint64_t offset, Bytes page) {
+        if (os::write_at(file_, offset, page) < 0) throw Unavailable(no_space_text(path_, errno));
+    });
+}
+
+std::optional<std::string> ImageFile::lack_of_space(const std::string& folder) {
+    constexpr uint64_t kFaultBytesMax = uint64_t{4} << 20;  // One fault may need a huge page.
+    constexpr uint64_t kStatBlockBytes = 512;
+    const std::string path = image_path_in(folder);
+    const auto file = folder.empty() ? std::nullopt : os::status_of(path);
+    struct statvfs space = {};
+    // A tmpfs without a limit has no number of blocks.
+    if (!file || ::statvfs(path.c_str(), &space) != 0 || space.f_blocks == 0) return std::nullopt;
+    const auto size = static_cast<uint64_t>(file->st_size);
+    const uint64_t holes =
+        size - std::min(size, static_cast<uint64_t>(file->st_blocks) * kStatBlockBytes);
+    if (space.f_bavail * space.f_frsize >= std::min(holes, kFaultBytesMax)) return std::nullopt;
+    return no_space_text(path, ENOSPC);
 }
 
 Recovery::Recovery(int shared_image, const Test& test, const std::string& folder) : test_(test) {

@@ -2,6 +2,8 @@
 // crash left it again after renew(). Throws Unavailable where there is no memory or room for it.
 #pragma once
 
+#include <sys/stat.h>
+
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -10,6 +12,7 @@
 #include <vector>
 
 #include "cinnabar/crash.hpp"
+#include "crashkit/sim/sparse_bytes.hpp"
 
 namespace cinnabar::crash {
 
@@ -35,7 +38,11 @@ class ImageMemory {
     std::vector<uint64_t> entries_;
 };
 
-// A file of its own. What differs from the shared image is copied before each recovery.
+// A sparse file of its own. What differs from the shared image is copied before each recovery. Only
+// pages that are holes in both files are not compared, so nothing that a recovery writes remains.
+//
+// Both files are mapped whole. A worker's limit of address space is counted from there, so a
+// recovery command, which inherits the limit but not the mappings, can map an image of any size.
 class ImageFile {
   public:
     // In the folder, or in memory where that is empty.
@@ -45,10 +52,17 @@ class ImageFile {
     bool written();
     void renew();
 
+    // Returns a message if the file system is too full for the holes of the folder's image file. A
+    // recovery that has touched one may then have died of SIGBUS, so its outcome means nothing.
+    static std::optional<std::string> lack_of_space(const std::string& folder);
+
   private:
     void open();
     bool is_there() const;
+    void for_each_difference(const auto& visit) const;
 
+    const int shared_image_;
+    const std::optional<struct stat> shared_status_;
     std::span<const std::byte> image_;
     const std::string folder_;
     std::string path_;

@@ -18,6 +18,7 @@
 #include "crashkit/mapped/record/events.hpp"
 #include "crashkit/mapped/recover/desk.hpp"
 #include "crashkit/mapped/recover/worker.hpp"
+#include "crashkit/mapped/recover/worker_image.hpp"
 #include "crashkit/search/fields.hpp"
 #include "crashkit/search/suspensions.hpp"
 
@@ -130,9 +131,9 @@ void Workers::be_zygote(pid_t parent, int image) {
     }
 }
 
-Result<std::span<std::byte>> Workers::image(size_t bytes) {
-    std::span<std::byte>& known = memories_[bytes];
-    if (image_bytes_ == bytes) return known;
+Result<sim::SparseBytes*> Workers::image(size_t bytes) {
+    sim::SparseBytes& known = memories_[bytes];
+    if (image_bytes_ == bytes) return &known;
     if (desk_->state.load() != kNobody) dismiss();  // A worker maps the size that it starts with.
     const int image = image_->get();
     if (image < 0)
@@ -140,13 +141,14 @@ Result<std::span<std::byte>> Workers::image(size_t bytes) {
                     "the memory file for images was closed; does the program close descriptors "
                     "that it did not open (closefrom)?");
     void* memory = MAP_FAILED;
-    if (::ftruncate(image, static_cast<off_t>(bytes)) == 0)
-        memory = known.empty()
+    if (::ftruncate(image, 0) == 0 && ::ftruncate(image, static_cast<off_t>(bytes)) == 0)
+        memory = known.size() == 0
                      ? ::mmap(nullptr, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, image, 0)
-                     : known.data();
+                     : known.bytes().data();
     image_bytes_ = memory == MAP_FAILED ? 0 : bytes;
     if (memory == MAP_FAILED) return failed("cannot map memory for images");
-    return known = {static_cast<std::byte*>(memory), bytes};
+    known = sim::SparseBytes::in({static_cast<std::byte*>(memory), bytes});
+    return &known;
 }
 
 bool Workers::wait_while(uint32_t state, std::chrono::milliseconds time_max) {
@@ -216,6 +218,9 @@ Outcome Workers::request(Phase phase, std::chrono::milliseconds time_max) {
     const bool replied = in_time && desk_->state.load() == kReply;
     Outcome outcome = how_it_ended(in_time);
     if (replied) outcome = FieldReader{{desk_->reply, desk_->length}}.next<Outcome>();
+    if (test_.recover_file)
+        if (auto lack = ImageFile::lack_of_space(options_.image_folder))
+            outcome = {.recovered = false, .text = std::move(*lack), .unavailable = true};
     if (!goes_on_()) outcome = {.recovered = false, .text = "", .unavailable = true};
     if (outcome.recovered && desk_->change(kReply, kIdle)) return outcome;
     outcome.kind = kind_in(desk_->phase.load(), outcome.kind);
@@ -277,7 +282,7 @@ Workers::~Workers() {
     }
     if (desk_ != nullptr) ::munmap(desk_, sizeof(Desk));
     for (const auto& [bytes, memory] : memories_)
-        if (!memory.empty()) ::munmap(memory.data(), bytes);
+        if (memory.size() != 0) ::munmap(memory.bytes().data(), bytes);
 }
 
 }  // namespace cinnabar::crash

@@ -20,6 +20,7 @@
 #include "cinnabar/crash.hpp"
 #include "crashkit/mapped/record/kept_file.hpp"
 #include "crashkit/search/recovery_time.hpp"
+#include "crashkit/sim/sparse_bytes.hpp"
 
 namespace cinnabar::crash {
 
@@ -61,7 +62,7 @@ class Workers {
     Result<void> start();
     // The memory of the next images. That of another size must not be touched until it is asked for
     // again, and then has the same address but not the same content. Errors: io.
-    Result<std::span<std::byte>> image(size_t bytes);
+    Result<sim::SparseBytes*> image(size_t bytes);
     // With `check`: recovers what the recovery left too, and the image a second time.
     // What is not recovered is tried once more, by a new worker, before it counts.
     Outcome recover(bool check, bool tell_written = false);
@@ -99,7 +100,7 @@ class Workers {
     std::optional<KeptFile> image_;  // It is a file in memory, which the zygote has open too.
     pid_t zygote_ = -1;
     Desk* desk_ = nullptr;
-    std::map<size_t, std::span<std::byte>> memories_;  // by size
+    std::map<size_t, sim::SparseBytes> memories_;  // by size
     size_t image_bytes_ = 0;
     uint64_t recoveries_ = 0;
     RecoveryTime time_{options_};

@@ -28,13 +28,13 @@ class HeldStores {
     // Records whatever preceded the held stores to the file, and then these in their order. Returns
     // false if anything did. Such a line is old or new as a whole, which any order would allow.
     bool record(Recorder& recorder, const std::string& file, const std::string& place) {
-        std::vector<std::byte> image(recorder.memory().begin(), recorder.memory().end());
+        sim::SparseBytes image(recorder.view());
         std::erase_if(stores_, [&](const Store& one) {
             return one.file != file || one.offset + one.before.size() > image.size();
         });
         for (size_t index = stores_.size(); index-- > 0;)
-            std::ranges::copy(stores_[index].before, &image[stores_[index].offset]);
-        const bool has_missed = recorder.compare_with(image, place, Recorder::Kind::word);
+            image.write(stores_[index].offset, stores_[index].before);
+        const bool has_missed = recorder.compare_with(image.bytes(), place, Recorder::Kind::word);
         for (const Store& one : std::exchange(stores_, {}))
             recorder.instruction_stored(one.offset, one.after, one.kind, *one.place);
         return !has_missed;
