@@ -31,15 +31,18 @@ uint64_t hash_of(uint64_t line, const Line& value) {
 }
 
 // Lines of zeros add nothing, so it does not matter which of them are in holes.
-uint64_t hash_of_data(const SparseView& image) {
+uint64_t sparse_hash_of(uint64_t line, const Line& value) {
+    uint64_t bits = 0;
+    for (const uint64_t word : value) bits |= word;
+    return bits == 0 ? 0 : hash_of(line, value);
+}
+
+uint64_t sparse_hash_of(const SparseView& image) {
     uint64_t sum = 0;
     image.for_each_page(image.pages(), [&](uint64_t offset, Bytes page) {
         if (is_zero(page)) return;
-        for (uint64_t index = 0; index < page.size() / kLineBytes; ++index) {
-            const uint64_t line = offset / kLineBytes + index;
-            if (const Line value = line_at(page, index); value != Line())
-                sum ^= hash_of(line, value) ^ hash_of(line, Line());
-        }
+        for (uint64_t index = 0; index < page.size() / kLineBytes; ++index)
+            sum ^= sparse_hash_of(offset / kLineBytes + index, line_at(page, index));
     });
     return sum;
 }
@@ -77,7 +80,7 @@ void Image::begin(std::span<const std::byte> live, const PendingLines& pending) 
     for (const auto& [line, stores] : pending) store(line, stores.durable);
     if (!work_.empty()) std::memcpy(work_.data(), image_.data(), image_.size());
     stored_.clear();
-    hash_ = sparse_ != nullptr ? hash_of_data(sparse_->view()) : hash_of(image_);
+    hash_ = sparse_ != nullptr ? sparse_hash_of(sparse_->view()) : hash_of(image_);
     proxies_.clear();
     if (sectors_ != nullptr)
         for (const auto& [line, stores] : pending) put(line, stores.durable);
@@ -101,7 +104,8 @@ void Image::put(uint64_t line, const Line& value) {
 void Image::put_plain(uint64_t line, const Line& value) {
     const Line before = line_at(image(), line);
     if (before == value) return;
-    hash_ ^= hash_of(line, before) ^ hash_of(line, value);
+    hash_ ^= sparse_ != nullptr ? sparse_hash_of(line, before) ^ sparse_hash_of(line, value)
+                                : hash_of(line, before) ^ hash_of(line, value);
     store(line, value);
     if (!work_.empty()) put_line(work_, line, value);
 }

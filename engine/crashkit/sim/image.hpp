@@ -34,8 +34,7 @@ class Image {
     // From the next begin() on, the pending lines are the proxies of these sectors, which must
     // outlive that use. With nullptr they are plain lines.
     void use_sectors(const Sectors* sectors) { sectors_ = sectors; }
-    // Likewise, `live` holds zeros outside of these pages. Only an image in sparse memory uses
-    // that.
+    // Likewise, `live` holds zeros outside of these pages. Only a sparse image uses that.
     void use_pages(const RangeSet* pages) { live_pages_ = pages; }
 
     void put(uint64_t line, const Line& value);

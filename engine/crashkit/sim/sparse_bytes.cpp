@@ -144,7 +144,7 @@ void SparseBytes::add_pages(uint64_t offset, uint64_t length) {
 
 void SparseBytes::write(uint64_t offset, Bytes bytes) {
     add_pages(offset, bytes.size());
-    std::ranges::copy(bytes, bytes_.subspan(offset).begin());
+    if (!bytes.empty()) std::memcpy(&bytes_[offset], bytes.data(), bytes.size());
 }
 
 void SparseBytes::assign(const SparseView& content) {
@@ -153,9 +153,11 @@ void SparseBytes::assign(const SparseView& content) {
             std::memset(&bytes_[offset], 0, page.size());
     });
     view_.pages_ = {};
-    content.for_each_page(content.pages_, [&](uint64_t offset, Bytes page) {
-        if (offset < size()) write(offset, page.first(std::min(page.size(), size() - offset)));
-    });
+    const uint64_t common = std::min(size(), content.size());
+    for (const auto& [first, end] : content.pages_.within(0, pages_for(common))) {
+        const uint64_t offset = first * kPageBytes;
+        write(offset, content.bytes_.subspan(offset, std::min(end * kPageBytes, common) - offset));
+    }
 }
 
 }  // namespace cinnabar::sim
