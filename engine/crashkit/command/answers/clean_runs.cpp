@@ -4,6 +4,7 @@
 #include <filesystem>
 
 #include "base/throwing.hpp"
+#include "crashkit/explain/image_file.hpp"
 #include "crashkit/mapped/record/file_before.hpp"
 
 namespace cinnabar::crash::command {
@@ -33,12 +34,19 @@ void refuse_outward_links(const fs::path& tested) {
     }
 }
 
+void copy_sparsely(const fs::path& from, const fs::path& to) {
+    const auto content = explain::read_sparse_file(value_of(os::File::open(from)));
+    if (!content) throw_error(Errc::io, "'" + from.native() + "' cannot be read");
+    value_of(explain::write_file(to, content->view()));
+}
+
 // The parent of `to` has nothing else afterwards, since a program may create files beside its data.
 void copy_alone(const fs::path& from, const fs::path& to) {
     try {
         fs::remove_all(to.parent_path());
         fs::create_directories(to.parent_path());
         if (!fs::exists(from)) return;
+        if (fs::is_regular_file(from)) return copy_sparsely(from, to);
         refuse_outward_links(from);
         fs::copy(from, to, fs::copy_options::recursive | fs::copy_options::copy_symlinks);
     } catch (const fs::filesystem_error& error) {
