@@ -184,10 +184,19 @@ std::vector<Explanation> TimelineExecution::explain(const Pending& image, CrashP
         point.select(image.selection);
         Explanation result = explainer_.explain(image.point, point, verdict, keeps_failure);
         std::string& cause = result.violation.cause;
-        cause = message_in_cause(result.violation.what).append(kCauseSeparator) + "lost: " +
-                (result.blamed_call ? call_in_cause(recording, *result.blamed_call, whole)
-                                    : kNoLostCall);
-        if (!scope_.circumstance.empty()) cause.append(kCauseSeparator).append(scope_.circumstance);
+        const auto cause_with = [&](const std::string& lost) {
+            std::string text =
+                message_in_cause(result.violation.what).append(kCauseSeparator) + "lost: " + lost;
+            if (scope_.circumstance.empty()) return text;
+            return text.append(kCauseSeparator).append(scope_.circumstance);
+        };
+        cause = cause_with(kNoLostCall);
+        // Release 0.5.0 blames no call for a hang, and its accepted causes still match.
+        if (verdict.kind == ViolationKind::hung &&
+            context_.accepted_causes.accepts(result.violation))
+            return result;
+        if (result.blamed_call)
+            cause = cause_with(call_in_cause(recording, *result.blamed_call, whole));
         if (result.blamed_call)
             result.violation.bounded_cause =
                 with_bound(cause, times_unsynced(timeline_, *result.blamed_call));
