@@ -69,6 +69,8 @@ class Habits(OperationsRun):
         greeting = 'if [ -s "$1/log" ]; then echo "$1 has $(wc -l < "$1/log")"; else echo new; fi'
         for habits in ({}, {"ANSWER": "true"}, {"AT_START": greeting, "AT_END": "echo bye"},
                        {"AT_START": "printf '> '", "ANSWER": "printf %s>"},
+                       {"AT_START": "printf '> '", "ANSWER": "printf %.0s>", "AT_END": "echo"},
+                       {"AT_END": 'cat "$1/log"'}, {"AT_END": "echo ok"},
                        {"AT_END": "echo $$ >&2; exit 3"}):
             with self.subTest(habits):
                 self.assertIn("distinct places", self.answer(OK, self.script(**habits)))
@@ -85,8 +87,25 @@ class Habits(OperationsRun):
 
     def test_an_additional_first_answer_is_no_greeting(self):
         junk = '[ ! -e "$1/new" ] || [ "$verb" != all ] || echo junk'
-        self.assertIn("is answered with 'junk'",
-                      self.answer(VIOLATION, self.script(BEFORE=junk), operations="add a"))
+        for farewell in ("true", "echo bye"):
+            self.assertIn("is answered with 'junk'", self.answer(
+                VIOLATION, self.script(BEFORE=junk, AT_END=farewell), operations="add a"))
+
+    def test_what_a_program_prints_at_its_end_is_checked_without_queries(self):
+        self.answer(VIOLATION, self.script(SYNC_NAME="true", AT_END='cat "$1/log"'),
+                    operations="add a", queries="")
+
+    def test_a_start_on_zeros_may_be_refused_but_none_on_data(self):
+        start = ('[ ! -e "$1/half" ] || exit 1; [ -e "$1/made" ] || '
+                 '{ : > "$1/half"; mv "$1/half" "$1/made"; sync "$1"; }')
+        for code, self.initial_data in ((OK, "truncate -s 1M db/pool"),
+                                        (VIOLATION, "echo data > db/pool")):
+            self.answer(code, self.script(AT_START=start), operations="add a")
+
+    def test_the_copies_keep_hard_links_and_named_pipes(self):
+        self.initial_data = "mkfifo db/pipe; : > db/one; ln db/one db/two"
+        self.answer(OK, self.script(AT_START='[ "$1/one" -ef "$1/two" ] || exit 1'),
+                    operations="add a")
 
     def test_a_program_that_fails_on_an_image_is_a_violation(self):
         text = self.answer(VIOLATION,
@@ -100,6 +119,10 @@ class Habits(OperationsRun):
         (violation,) = self.report()["violations"]
         self.assertEqual(violation["kind"], "hung")
         self.assertIn("'new'", violation["order"])
+        self.write("known", "cause: recovery did not finish within N ms | lost: no single call")
+        self.assertIn("no new violation", self.answer(
+            OK, self.script(AT_START=hangs), "--milliseconds", "500", "--accept", "known",
+            operations="add a"))
 
     def test_a_repair_is_crashed_without_the_operations(self):
         repair = ('if [ -e "$1/new" ]; then old=$(cat "$1/log"); rm "$1/new"; '
@@ -145,6 +168,14 @@ class NoVerdict(OperationsRun):
     def test_a_command_that_does_not_name_the_directory(self):
         self.assertIn("no argument of the program names",
                       self.answer(USAGE, ["sh", "-c", "cat > db/log"]))
+        done = subprocess.run([PROGRAM, "crash", "run", "--dir", ".", "--image-dir", "../images",
+                               "--operations", "../operations", "--", "tee", "log"], cwd=self.db,
+                              capture_output=True, text=True)
+        self.assertIn("run this command from outside", done.stderr)
+
+    def test_a_program_that_uses_the_tested_directory_in_place_of_its_copy(self):
+        self.assertIn("when it was given a copy",
+                      self.answer(USAGE, self.script(AT_START="set -- db")))
 
     def test_files_as_people_save_them(self):
         for text in (b"\xef\xbb\xbfadd a\r\n \r\nadd b", b"add a\radd b\r"):

@@ -166,6 +166,11 @@ Result<void> check_places(const RunRequest& request) {
     if (!is_directory && request.file.empty())
         return fail(Errc::not_found,
                     "'" + request.directory + "' is not a directory; create it first");
+    if (is_directory && (without_links(".") + "/")
+                            .starts_with(std::filesystem::path(tested).lexically_normal().native()))
+        return fail(Errc::invalid_argument,
+                    "--operations: every word would name a file of the tested directory; run this "
+                    "command from outside of it");
     if (std::filesystem::is_symlink(request.notes_folder(), ignored) || tested.starts_with(notes) ||
         notes.starts_with(std::filesystem::path(tested).lexically_normal().native()))
         return fail(Errc::invalid_argument,

@@ -28,6 +28,7 @@ class CleanRuns {
     CleanRuns& operator=(const CleanRuns&) = delete;
     ~CleanRuns();
 
+    // Zeros are no data, since a new pool may be made of them.
     bool has_initial_data() const { return has_initial_data_; }
     void limit_time(std::chrono::milliseconds time_max) { time_max_ = time_max; }
 
@@ -37,7 +38,10 @@ class CleanRuns {
 
     // The result stays valid until the next call with another operation.
     const Answers& whole(Skipped skipped = {});
-    // Where the answer to the script's line `index` begins in that run's output.
+    // The lines from `index` on, after a clean exit and a restart. It is not remembered.
+    Answers restarted(size_t index, Skipped skipped);
+    // Where the answer to the script's line `index` begins in the output of whole(). It is too
+    // large if that answer begins like what the program prints at its end.
     size_t offset_of(size_t index, Skipped skipped = {});
     // The line of the script that gets the answer at this offset. It is the script's size for what
     // the program prints at its end.
@@ -49,6 +53,7 @@ class CleanRuns {
 
     const Program& program_;
     const Script& script_;
+    const std::string tested_;
     const std::string folder_;
     const std::string name_;  // The last part of the tested path.
     std::chrono::milliseconds time_max_;

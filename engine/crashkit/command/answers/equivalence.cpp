@@ -13,8 +13,12 @@ size_t lines_in(std::string_view text) {
     return static_cast<size_t>(std::ranges::count(text, '\n'));
 }
 
+size_t equal_bytes_of(std::string_view one, std::string_view other) {
+    return static_cast<size_t>(std::ranges::mismatch(one, other).in1 - one.begin());
+}
+
 size_t equal_lines_of(std::string_view one, std::string_view other) {
-    return lines_in({one.begin(), std::ranges::mismatch(one, other).in1});
+    return lines_in(one.substr(0, equal_bytes_of(one, other)));
 }
 
 std::string_view after_lines(std::string_view text, size_t lines) {
@@ -27,9 +31,7 @@ class Difference {
   public:
     Difference(std::string_view one, std::string_view other) : line_(equal_lines_of(one, other)) {
         constexpr size_t kColumnMax = 120, kContext = 40;
-        one = after_lines(one, line_);
-        const auto column = static_cast<size_t>(
-            std::ranges::mismatch(one, after_lines(other, line_)).in1 - one.begin());
+        const size_t column = equal_bytes_of(after_lines(one, line_), after_lines(other, line_));
         first_column_ = column > kColumnMax ? column - kContext : 0;
     }
 
@@ -81,9 +83,14 @@ void Equivalence::require_determinism() {
 
 // Otherwise every image would fail, and the report would blame a store for it.
 void Equivalence::require_restart() {
-    runs_.run(script_.input(0, script_.operations()));
-    const Answers answers = runs_.restart(input_after(script_.operations()));
-    greeting_ = runs_.restart("").output;
+    const Answers answers = runs_.restarted(script_.operations(), {});
+    const std::string &output = answers.output, &whole = runs_.whole().output;
+    const std::string greeting(
+        output.begin(),
+        std::mismatch(output.rbegin(), output.rend(), whole.rbegin(), whole.rend()).first.base());
+    // Without input, it prints its greeting and what it says at its end, but no answer.
+    const std::string idle = runs_.restart("").output;
+    if (idle.starts_with(greeting) || lines_in(greeting) < lines_in(idle)) greeting_ = greeting;
     if (const std::string wrong = verdict_on(answers, script_.operations()); !wrong.empty())
         give_no_verdict("the program fails after a clean exit and a restart: " + wrong +
                         "; it must keep all its state in the tested path or in its arguments");
@@ -104,24 +111,45 @@ void Equivalence::require_dependence() {
 
 // A program may greet before its first answer, in other words than at its first start. The greeting
 // is what came before it read anything. If it buffers its output, only the usual length is known.
+std::vector<std::string_view> Equivalence::without_greeting(const Answers& answers) {
+    const std::string_view output = answers.output;
+    std::vector candidates{output.substr(answers.bytes_before_input), output};
+    const std::string first_greeting = runs_.whole().output.substr(0, runs_.offset_of(0));
+    for (const std::string& known : {greeting_, first_greeting})
+        if (output.starts_with(known)) candidates.push_back(output.substr(known.size()));
+    if (answers.bytes_before_input > 0 || greeting_.empty()) return candidates;
+    const size_t most = lines_in(greeting_) + (greeting_.ends_with('\n') ? 0 : 1);
+    for (size_t lines = most; lines > 0; --lines) candidates.push_back(after_lines(output, lines));
+    return candidates;
+}
+
 Equivalence::Comparison Equivalence::compare(const Answers& answers, size_t next,
                                              CleanRuns::Skipped skipped) {
-    const size_t offset = runs_.offset_of(next, skipped);
+    const size_t known_offset = runs_.offset_of(next, skipped);
     const Answers& clean = runs_.whole(skipped);
-    const auto wanted =
-        std::string_view(clean.output).substr(std::min(offset, clean.output.size()));
-    const std::string_view output = answers.output;
-    std::vector candidates{output.substr(answers.bytes_before_input)};
-    if (next == script_.size()) candidates.push_back(wanted);  // It was asked nothing.
-    if (output.starts_with(greeting_)) candidates.push_back(output.substr(greeting_.size()));
-    for (size_t lines = lines_in(greeting_) + 1; lines-- > 0;)
-        candidates.push_back(after_lines(output, lines));
-    const std::string_view got = std::ranges::max(candidates, {}, [&](std::string_view one) {
-        return one == wanted ? SIZE_MAX : equal_lines_of(one, wanted);
-    });
+    const std::string_view whole = clean.output;
+    const size_t offset = std::min(known_offset, whole.size());
+    const std::string_view wanted = whole.substr(offset);
     // An exit code may stand for an error in an operation before the crash.
-    return {skipped, got, wanted, equal_lines_of(got, wanted),
-            answers.ends_well() || answers.ends_like(clean)};
+    const bool ends_alike = answers.ends_well() || answers.ends_like(clean);
+    const std::vector<std::string_view> candidates = without_greeting(answers);
+    const bool is_asked_nothing = next == script_.size() && wanted.empty();
+    if (is_asked_nothing || std::ranges::count(candidates, wanted) != 0)
+        return {skipped, wanted, wanted, ends_alike};
+    // The offset may be too large. A restart without a crash then has the longer answers too.
+    for (const std::string_view got : candidates)
+        if (got.ends_with(wanted) && whole.ends_with(got) &&
+            runs_.restarted(next, skipped).output.ends_with(got))
+            return {skipped, got, got, ends_alike};
+    const size_t line_start = whole.substr(0, offset).rfind('\n') + 1;
+    Comparison closest{skipped, candidates[0], wanted, ends_alike};
+    for (const std::string_view got : candidates) {
+        const bool has_whole_line = got.starts_with(whole.substr(line_start, offset - line_start));
+        const std::string_view allowed = has_whole_line ? whole.substr(line_start) : wanted;
+        if (equal_bytes_of(got, allowed) > equal_bytes_of(closest.got, closest.wanted))
+            closest = {skipped, got, allowed, ends_alike};
+    }
+    return closest;
 }
 
 std::string Equivalence::verdict_on(const Answers& answers, Over over) {
@@ -132,7 +160,8 @@ std::string Equivalence::verdict_on(const Answers& answers, Over over) {
     if (skipped && skipped->passes()) return {};
     const bool is_skipped_closer =
         skipped && done.got != done.wanted &&
-        (skipped->got == skipped->wanted || skipped->equal_lines > done.equal_lines);
+        (skipped->got == skipped->wanted ||
+         equal_bytes_of(skipped->got, skipped->wanted) > equal_bytes_of(done.got, done.wanted));
     const Comparison& closest = is_skipped_closer ? *skipped : done;
     const std::string crash = !over     ? " after a crash during its start"
                               : skipped ? " after a crash during " + script_.name_of(*over)
@@ -150,14 +179,15 @@ std::string Equivalence::verdict_on(const Answers& answers, Over over) {
     return wrong;
 }
 
-// If both clean runs have as many lines, the one with all operations tells which line of the script
-// is answered. That takes fewer further runs.
+// If both clean runs have the same lines, one or more for each of the script, the one with all
+// operations tells which line of the script is answered. That takes fewer further runs.
 std::string Equivalence::question_of(const Comparison& closest) {
     const std::string& own = runs_.whole(closest.skipped).output;
-    const std::string_view rest = after_lines(closest.wanted, closest.equal_lines);
-    size_t offset = own.size() - rest.size();
+    size_t offset =
+        own.size() - closest.wanted.size() + equal_bytes_of(closest.got, closest.wanted);
     CleanRuns::Skipped skipped = closest.skipped;
-    if (const std::string& all = runs_.whole().output; skipped && lines_in(all) == lines_in(own)) {
+    if (const std::string& all = runs_.whole().output;
+        skipped && lines_in(all) == lines_in(own) && lines_in(all) >= script_.size()) {
         offset = all.size() - after_lines(all, lines_in({own.data(), offset})).size();
         skipped.reset();
     }

@@ -7,6 +7,7 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "crashkit/command/answers/clean_runs.hpp"
 
@@ -32,7 +33,6 @@ class Equivalence {
     struct Comparison {
         CleanRuns::Skipped skipped;
         std::string_view got, wanted;  // Both begin with the first answer after the crash.
-        size_t equal_lines = 0;
         bool ends_alike = false;
 
         bool passes() const { return got == wanted && ends_alike; }
@@ -40,6 +40,8 @@ class Equivalence {
 
     bool is_in_flight(Over over) const { return over && *over < script_.operations(); }
     size_t next_of(Over over) const { return over.value_or(0) + (is_in_flight(over) ? 1 : 0); }
+    // Where the answers may begin.
+    std::vector<std::string_view> without_greeting(const Answers& answers);
     Comparison compare(const Answers& answers, size_t next, CleanRuns::Skipped skipped = {});
     // The line of the script that gets the first wrong answer.
     std::string question_of(const Comparison& closest);
@@ -49,7 +51,7 @@ class Equivalence {
 
     const Script& script_;
     CleanRuns& runs_;
-    std::string greeting_;  // What a restarted program prints if it gets no input.
+    std::string greeting_;  // What the program prints before its answers after a clean exit.
 };
 
 }  // namespace cinnabar::crash::command

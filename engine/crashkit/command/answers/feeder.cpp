@@ -21,7 +21,8 @@ Activity activity_of_thread(const std::filesystem::path& thread) {
     std::string status;  // It begins with "PID (NAME) STATE".
     std::getline(std::ifstream(thread / "stat"), status);
     const size_t state = status.rfind(") ");
-    if (state == status.npos || status[state + 2] == 'Z') return Activity::awaits_input;
+    // The parent of a process that has just ended may be about to go on.
+    if (state == status.npos || status[state + 2] == 'Z') return Activity::sleeps;
     if (status[state + 2] != 'S') return Activity::runs;
     long call = -1;
     if (!(std::ifstream(thread / "syscall") >> call)) return Activity::sleeps;
@@ -43,6 +44,7 @@ Activity activity_of(pid_t first) {
             std::ifstream children(at->path() / "children");
             for (pid_t child = 0; children >> child;) processes.push_back(child);
         }
+        if (error) most = std::max(most, Activity::sleeps);
     }
     return most;
 }

@@ -52,6 +52,7 @@ class Exchange {
         ::fcntl(output_.get(), F_SETFL, O_NONBLOCK);
         ::fcntl(errors_.get(), F_SETFL, O_NONBLOCK);
         input_.remove_prefix(process_.write(input_.substr(0, 1)));
+        has_read_ = input.empty();
         if (input.empty()) process_.close_input();
     }
 
