@@ -9,7 +9,7 @@
         Runs that benchmark on a disk, and on emulated persistent memory beside a private etcd.
         Prints both reports as JSON, with the simulation of each row. FOLDER must be on a disk.
     scale.py CINNABAR remake [FOLDER]
-        Runs the simulations, and redraws the charts in engine/doc/scale. With FOLDER it also runs
+        Runs the simulations, and redraws the charts beside that page. With FOLDER it also runs
         the benchmarks and `links`, keeps their reports there, and prints the comparison. A report
         that is already there is not measured again.
     scale.py CINNABAR links FOLDER
@@ -33,7 +33,7 @@ import matplotlib  # type: ignore[import]
 from matplotlib.figure import Figure  # type: ignore[import]
 
 Json = dict[str, Any]
-CHARTS = Path(__file__).resolve().parents[2] / "engine/doc/scale"
+CHARTS = Path(__file__).resolve().parents[2] / "engine/doc/internals/scale"
 TOLERANCE = 0.25
 MEMORY = Path("/dev/shm")
 

@@ -1,4 +1,4 @@
-// The service of engine/doc/TUTORIAL.md: it counts words, and keeps the counts through any crash.
+// The service of start/TUTORIAL.md: it counts words, and keeps the counts through any crash.
 //
 //   tally POOL count    counts the words on standard input, and acknowledges each
 //   tally POOL show     prints the counts

@@ -10,7 +10,8 @@ import unittest
 
 from nodes import DIRECT_CONFIG, METRICS, NodesTest
 
-MANUAL = (pathlib.Path(__file__).resolve().parents[2] / "engine/doc/OPERATING.md").read_text()
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+MANUAL = (ROOT / "engine/doc/operating/OPERATING.md").read_text()
 RULES = re.search(r"```yaml\n(.*?)```", MANUAL, re.DOTALL)[1]
 MINUTES = 30
 

@@ -10,7 +10,8 @@ from pathlib import Path
 
 from program import CORRUPT, IO, TIMEOUT_S, ProgramTest
 
-MANUAL = (Path(__file__).parent.parent.parent / "engine/doc/BACKUP.md").read_text().splitlines()
+ROOT = Path(__file__).parents[2]
+MANUAL = (ROOT / "engine/doc/operating/BACKUP.md").read_text().splitlines()
 
 
 class Recipe(ProgramTest):

@@ -10,7 +10,7 @@ import suite
 from dax_test import Promises, live_and_kill
 from machine import expect
 
-PAGE = pathlib.Path(__file__).parents[2] / "engine/doc/PERSISTENT_MEMORY.md"
+PAGE = pathlib.Path(__file__).parents[2] / "engine/doc/operating/PERSISTENT_MEMORY.md"
 VOLATILE = "not reported as persistent by the kernel"
 # refused TEXT COMMAND... expects an error, and no signal, with this text in its message.
 REFUSED = """

@@ -8,7 +8,7 @@ import re
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-PAGE = (ROOT / "engine/doc/REFERENCE.md").read_text("utf-8")
+PAGE = (ROOT / "engine/doc/reference/REFERENCE.md").read_text("utf-8")
 HEADERS = ("result.hpp", "log.hpp", "bulk.hpp", "copy.hpp", "mirror.hpp", "node.hpp",
            "log_metrics.hpp", "logged_state.hpp", "key_value_store.hpp", "retry.hpp",
            "../../ipc/include/cinnabar/rpc.hpp")

@@ -13,7 +13,8 @@ import sys
 import tempfile
 import unittest
 
-PAGE = (pathlib.Path(__file__).resolve().parents[2] / "engine/doc/TUTORIAL.md").read_text("utf-8")
+PAGE = (pathlib.Path(__file__).resolve().parents[2] /
+        "engine/doc/start/TUTORIAL.md").read_text("utf-8")
 TALLY = pathlib.Path(sys.argv.pop(1)).resolve()
 CINNABAR = pathlib.Path(sys.argv.pop(1)).resolve()
 VIOLATION = 8

@@ -12,7 +12,8 @@ import tempfile
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-BLOCKS = re.findall(r"^```sh\n(.*?)^```$", (ROOT / "engine/doc/INSTALL.md").read_text("utf-8"),
+BLOCKS = re.findall(r"^```sh\n(.*?)^```$",
+                    (ROOT / "engine/doc/start/INSTALL.md").read_text("utf-8"),
                     re.MULTILINE | re.DOTALL)
 (PLAIN,) = (block for block in BLOCKS if "cmake -B build" in block)
 # The page names these for the command line.

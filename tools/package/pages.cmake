@@ -48,9 +48,14 @@ foreach(page README.md bindings/README.md bindings/pmemlog/README.md bindings/py
     place_of(${page})
     write_page(${page} ${installed})
 endforeach()
-# Pages that have moved since 0.1.0 also keep their installed names.
-set(old_names COMMIT DECISIONS FORMAT QUICKSILVER TRAPS)
-set(new_names COMMIT DECISIONS FORMAT TESTING FAILURE_SCENARIOS)
-foreach(old new IN ZIP_LISTS old_names new_names)
-    write_page(engine/doc/internals/${new}.md ${old}.md)
+# Pages that have moved since a release also keep their installed names.
+write_page(engine/doc/internals/TESTING.md QUICKSILVER.md)
+write_page(engine/doc/internals/FAILURE_SCENARIOS.md TRAPS.md)
+foreach(page start/INSTALL start/TUTORIAL guides/CRASH guides/CRASH_DIRECTORY guides/LOG
+        guides/POSTGRES guides/RAFT guides/ROCKSDB guides/RPC guides/SERVICES guides/TRANSACTIONS
+        operating/BACKUP operating/ETCD operating/OPERATING operating/PERSISTENT_MEMORY
+        reference/CLI reference/GLOSSARY reference/LIMITS reference/REFERENCE internals/COMMIT
+        internals/DECISIONS internals/FORMAT internals/SCALE)
+    cmake_path(GET page FILENAME name)
+    write_page(engine/doc/${page}.md ${name}.md)
 endforeach()

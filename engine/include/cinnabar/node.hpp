@@ -191,7 +191,7 @@ class CheckpointWriter {
     ~CheckpointWriter();
 
     // Adds bytes to the state, in constant memory unless the pool's table of services is full
-    // (engine/doc/LIMITS.md). Errors: as Stream::append, Log::add_stream and Log::add_service;
+    // (reference/LIMITS.md). Errors: as Stream::append, Log::add_stream and Log::add_service;
     // ended (the checkpoint was finished or abandoned).
     Result<void> write(Bytes state);
     // The checkpoint is durable at return, and the log before its point is released.
@@ -365,7 +365,7 @@ class Transaction {
     // what they voted `recoverable` for is durable. Called again, it says the same.
     // Errors: aborted; working (some service's Work stands: end it, and try again); undecided (the
     // log has failed, or the coordinator did not answer before the deadline: Node::outcome reports
-    // the outcome later; or the coordinator cannot know it: see engine/doc/LIMITS.md). It is also
+    // the outcome later; or the coordinator cannot know it: see reference/LIMITS.md). It is also
     // undecided if etcd did not answer before the deadline, and after a move or a hand-over.
     // A participant may replace `aborted` by its cause (Question::explain_abort).
     Result<void> commit();
@@ -493,7 +493,7 @@ class Node {
     // was killed before it committed, or ended too long ago; an operator decided for this node).
     Result<Outcome> outcome(const Tid& tid);
 
-    // For operators (engine/doc/OPERATING.md). Both look at every transaction, under the node's
+    // For operators (operating/OPERATING.md). Both look at every transaction, under the node's
     // lock, and change none. Empty in a forked child.
     std::vector<TransactionStatus> transactions();
     NodeCounters counters();

@@ -111,7 +111,7 @@ struct NodeCounters {
     Counts breadcrumbs_held = {};  // now, by kind
     Counts breadcrumbs_reclaimed = {};
 
-    // engine/doc/OPERATING.md defines these under "Metrics".
+    // operating/OPERATING.md defines these under "Metrics".
     uint64_t lock_requests_waiting = 0;
     Counts deadlocks = {};  // Victims, by their rule: "cycle", "wait_die", "turns" or "timeout".
     uint64_t calls_shed = 0;

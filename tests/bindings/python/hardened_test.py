@@ -64,7 +64,7 @@ def start(request, source):
     libc, seccomp = ctypes.CDLL(None), ctypes.CDLL("libseccomp.so.2")
     seccomp.seccomp_init.restype = ctypes.c_void_p
     rules = ctypes.c_void_p(seccomp.seccomp_init(ctypes.c_uint(KILL_PROCESS)))
-    for name in allowed_calls((source / "engine/doc/OPERATING.md").read_text()):
+    for name in allowed_calls((source / "engine/doc/operating/OPERATING.md").read_text()):
         if (number := seccomp.seccomp_syscall_resolve_name(name.encode())) >= 0:
             seccomp.seccomp_rule_add(rules, ALLOW, number, 0)
 

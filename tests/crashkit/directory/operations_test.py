@@ -224,7 +224,7 @@ class RealPrograms(OperationsRun):
 
     def test_the_example_of_the_manual(self):
         self.require("sqlite3")
-        manual = (Path(__file__).parents[3] / "engine/doc/CRASH_OPERATIONS.md").read_text()
+        manual = (Path(__file__).parents[3] / "engine/doc/guides/CRASH_OPERATIONS.md").read_text()
         commands = manual.split("<!-- command: sqlite -->\n```sh\n")[1].split("```")[0]
         shown = manual.split("<!-- output: sqlite -->\n```text\n")[1].split("...\n")[0]
         self.db.rmdir()

@@ -27,8 +27,8 @@ class Coverage(InstructionRun):
         cls.compile(BUILDS[0], HERE / "late_mistakes.c", "pairs")
 
     def search(self, code, steps, mistakes, *options, check="check"):
-        self.text = self.crash(code, f"./pairs run FILE {steps} {mistakes}", f"exec ./pairs {check}",
-                               "--json", "report.json", *options)
+        self.text = self.crash(code, f"./pairs run FILE {steps} {mistakes}",
+                               f"exec ./pairs {check}", "--json", "report.json", *options)
         return json.loads((self.top / "report.json").read_text())
 
     def blamed_lines(self, report):

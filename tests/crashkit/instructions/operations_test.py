@@ -54,7 +54,8 @@ class Structures(InstructionRun):
     def test_a_replay_rebuilds_the_image(self):
         lines = [line for line in NODE.read_text().split("\n") if "this flush" not in line]
         report = self.judge(VIOLATION, "NODE", BUILDS[1], lines)
-        self.assertRegex(report, r"is answered with '\d' after a crash during operation \d+ \('add ")
+        self.assertRegex(report,
+                         r"is answered with '\d' after a crash during operation \d+ \('add ")
         command = report.split("replay: ")[1].split("\n")[0]
         subprocess.run(command.replace("cinnabar", PROGRAM, 1), shell=True, cwd=self.top,
                        check=True)

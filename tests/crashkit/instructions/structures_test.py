@@ -59,7 +59,7 @@ class Structures(InstructionRun):
                          (self.images / "violation-1.image").read_bytes())
 
     def test_the_example_of_the_manual(self):
-        manual = (REPOSITORY / "engine/doc/CRASH.md").read_text()
+        manual = (REPOSITORY / "engine/doc/guides/CRASH.md").read_text()
         commands = manual.split("<!-- command: node -->\n```sh\n")[1].split("```")[0]
         shown = manual.split("<!-- output: node -->\n```text\n")[1].split("...\n")[0]
         (self.top / NODE.name).write_text(NODE.read_text())

@@ -1,4 +1,4 @@
-// The file of `cinnabar serve`, TOML. engine/doc/OPERATING.md has its keys.
+// The file of `cinnabar serve`, TOML. operating/OPERATING.md has its keys.
 #pragma once
 
 #include <spdlog/common.h>

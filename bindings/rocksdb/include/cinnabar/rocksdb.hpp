@@ -1,4 +1,4 @@
-// RocksDB's write-ahead log in a cinnabar pool. engine/doc/ROCKSDB.md has an example and the
+// RocksDB's write-ahead log in a cinnabar pool. guides/ROCKSDB.md has an example and the
 // limits. This header needs only C++17 and RocksDB's own headers.
 #pragma once
 

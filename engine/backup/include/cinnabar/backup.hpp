@@ -1,5 +1,5 @@
 // Continuous backup of a pool into a folder, which alone is enough to restore it.
-// engine/doc/BACKUP.md is the guide. Link cinnabar::backup.
+// operating/BACKUP.md is the guide. Link cinnabar::backup.
 //
 // A backup adds a *restore point* to the folder: the pool's streams, tables and low-water marks at
 // one moment. It stores only what the folder lacks. Files are written once and never changed.

@@ -1,5 +1,5 @@
 // The fault model applied to a recording: when each change becomes durable, which changes cannot
-// survive without which others, and where the crash points are. engine/doc/CRASH_DIRECTORY.md has
+// survive without which others, and where the crash points are. guides/CRASH_DIRECTORY.md has
 // the rules and their sources.
 #pragma once
 

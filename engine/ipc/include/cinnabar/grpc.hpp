@@ -22,7 +22,7 @@
 //
 // Threads: everything may be called from any thread, but serve() and the destructor from one at a
 // time. Ownership: channels and stubs end before the node, which aborts its open Transactions. gRPC
-// does not survive a fork. engine/doc/RPC.md has the rules, engine/doc/OPERATING.md what operators
+// does not survive a fork. guides/RPC.md has the rules, operating/OPERATING.md what operators
 // see.
 //
 // This is the one public header with types of gRPC.

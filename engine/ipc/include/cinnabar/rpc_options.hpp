@@ -32,7 +32,7 @@ struct Certificates {
 
 // An etcd cluster, version 3.4 or later, that stores a node's commit decisions in place of its log.
 // Prepared participants then finish without a coordinator that has died. All nodes of a transaction
-// should use the same cluster and prefix. See engine/doc/ETCD.md.
+// should use the same cluster and prefix. See operating/ETCD.md.
 struct EtcdOptions {
     // The members' client addresses: "host:port", or a URL as etcdctl takes it.
     std::vector<std::string> endpoints = {};
