@@ -1,8 +1,14 @@
 """The Markdown tables that tools/figures owns. Each follows a line `<!-- figures: NAME -->`."""
 import re
+from collections.abc import Mapping
 
 Table = list[list[str]]  # The first row has the headings, and the first column the rows' names.
 MARKED = re.compile(r"^(<!-- figures: (\w+) -->\n)((?:\|.*\n)+)", re.MULTILINE)
+NOT_MEASURED = "not measured"
+
+
+def times(ratio: float) -> str:
+    return f"{ratio:.2f} ×"
 
 
 def tables_in(page: str) -> dict[str, Table]:
@@ -11,7 +17,7 @@ def tables_in(page: str) -> dict[str, Table]:
             for _, name, lines in MARKED.findall(page)}
 
 
-def rewritten(page: str, tables: dict[str, Table]) -> str:
+def rewritten(page: str, tables: Mapping[str, Table]) -> str:
     def markdown(match: re.Match[str]) -> str:
         if match[2] not in tables:
             return match[0]

@@ -2,7 +2,7 @@
 import statistics
 from typing import Callable
 
-from figure_page import Table
+from figure_page import NOT_MEASURED, Table, times
 from figure_runs import (DISK_RECORD_BYTES, RECORD_BYTES, STORE_CASES, Json, NotMeasured, Runs,
                          row_in)
 
@@ -12,32 +12,17 @@ def number(value: float) -> str:
     return f"{float(f'{value:.3g}'):,.10g}"
 
 
-def times(ratio: float) -> str:
-    return f"{ratio:.2f} ×"
-
-
 def force_ratio(runs: Runs, engine: str, size: int) -> str:
     if any(skipped["engine"] == engine for skipped in runs.forces[0]["skipped"]):
-        return "not measured"
+        return NOT_MEASURED
     return times(statistics.median(
         row_in(run["results"], engine=engine, record_bytes=size)["ratio_to_floor"]["median"]
         for run in runs.forces))
 
 
-def disk_force(runs: Runs, size: int) -> list[str]:
-    row = row_in(runs.disk["results"], engine="cinnabar_disk", record_bytes=size)
-    return [number(row["records_per_s"]), "`pwrite` and `fdatasync`",
-            times(1 / row["ratio_to_fdatasync_frames"]["median"])]
-
-
 def disk_case(runs: Runs, part_of_name: str) -> Json:
     (row,) = (row for row in runs.rocksdb["benchmarks"] if part_of_name in row["name"])
     return row
-
-
-def shared_stream(runs: Runs, writers: int) -> list[str]:
-    row = disk_case(runs, f"/writers:{writers}/")
-    return [number(row["cinnabar_per_s"]), "RocksDB's synced puts", times(row["ratio"])]
 
 
 def commit(runs: Runs, participants: int, medium: str = "memory here") -> Json:
@@ -160,9 +145,9 @@ def threads(runs: Runs) -> Table:
 
 
 def processes(runs: Runs) -> Table:
-    words = {"asked": "requested", "on reply": "piggybacked", "flat": "direct", "tree": "relayed"}
-    return [["votes, route, servers, depth", "p50", "p99", "round trips", "commits/s", "messages",
-             "forces"]] + [
+    words = {"asked": "requested", "on reply": "piggybacked", "flat": "flat", "tree": "relayed"}
+    return [["over gRPC: votes, route, servers, depth", "p50", "p99", "round trips", "commits/s",
+             "messages", "forces"]] + [
         [f"{words[row['votes']]}, {words[row['way']]}, {row['participants']}, {row['depth']}",
          number(row["p50_us"]["median"]) + " µs", number(row["p99_us"]) + " µs",
          f"{row['ratio_to_bare_round']['median']:.2f}", number(row["commits_per_s"]["median"]),
@@ -170,21 +155,16 @@ def processes(runs: Runs) -> Table:
         for row in runs.processes["results"] if row["participants"] in (1, 4, 8)]
 
 
-def one_transaction(runs: Runs, link: str) -> Json:
-    return row_in(runs.links["results"], operation="transaction", tls=False, clients=1,
-                  participants=1, link=link)
-
-
 def links(runs: Runs) -> Table:
     def cells(tcp: Json) -> list[str]:
         shape = {key: tcp[key] for key in ("operation", "tls", "clients", "participants")}
         both = tcp, row_in(runs.links["results"], link="ucx", **shape)
         return [tcp["operation"], "yes" if tcp["tls"] else "no", str(tcp["clients"]),
-                str(tcp["participants"]), number(tcp["grpc_us"]["median"]) + " µs",
-                *(number(row["us"]["median"]) + " µs" for row in both),
+                str(tcp["participants"]), *(number(row["us"]["median"]) + " µs" for row in both),
+                number(tcp["grpc_us"]["median"]) + " µs",
                 *(times(row["ratio_to_grpc"]["median"]) for row in both)]
 
-    return [["operation", "TLS", "clients", "servers", "gRPC", "TCP", "UCX", "TCP against gRPC",
+    return [["operation", "TLS", "clients", "servers", "TCP", "UCX", "gRPC", "TCP against gRPC",
              "UCX against gRPC"]] + [
         cells(row) for row in runs.links["results"] if row["link"] == "tcp"]
 
@@ -206,16 +186,11 @@ def transfers(runs: Runs) -> Table:
 
 def early_votes(runs: Runs) -> Table:
     row = row_in(runs.links["transfers"], medium="disk", clients=1)
-    return [["the server votes", "transfer", "against the floor"]] + [
+    return [["over TCP, the server votes", "transfer", "against the floor"]] + [
         [name, number(row[key + "us"]["median"]) + " µs",
          times(row[key + "ratio_to_floor"]["median"])]
         for name, key in (("on request, which is the default", ""),
                           ("on its reply", "early_vote_"))]
-
-
-def one_transfer(runs: Runs, ratio: str, **shape: object) -> str:
-    return times(row_in(runs.links["transfers"], link="tcp", medium="emulated",
-                        **shape)[ratio]["median"])
 
 
 def python_nodes(runs: Runs) -> Table:
@@ -231,7 +206,7 @@ def python_loops(runs: Runs) -> Table:
         return [case, number(report[in_loop]) + " µs", number(report[blocking]) + " µs",
                 times(report[ratio])]
 
-    return [["case", "in a loop", "blocking", "ratio"],
+    return [["over TCP", "in a loop", "blocking", "ratio"],
             cells("processor time of a call", "call_async_cpu_us", "call_cpu_us", "cpu_ratio"),
             cells("time of a transfer, and the ratio of rates", "tasks_us", "blocking_us",
                   "rate_ratio")]
@@ -244,7 +219,7 @@ def calls(runs: Runs) -> Table:
     def slowest(key: str) -> str:
         return number(max(row[key]["median"] for row in runs.processes["coordinator_killed"]))
 
-    return [["case", "time"],
+    return [["over gRPC", "time"],
             ["CPU time of an empty gRPC call, both ends", median("untagged_call_cpu_us") + " µs"],
             ["added by carrying a transaction", median("tag_cpu_us") + " µs"],
             ["of which gRPC's metadata handling", median("metadata_cpu_us") + " µs"],
@@ -307,8 +282,8 @@ def load(runs: Runs) -> Table:
                 *(times(row["simulated"]["commits_per_s"] / row["commits_per_s"]["median"])
                   for row in (many, one))]
 
-    return [["medium, decisions, votes", "commits/s", "against plain calls", "CPU for a commit",
-             "model", "model, with one client"]] + [
+    return [["over gRPC: medium, decisions, votes", "commits/s", "against plain calls",
+             "CPU for a commit", "model", "model, with one client"]] + [
         cells(*place, votes)
         for place in (("emulated", "log"), ("disk", "log"), ("emulated", "etcd"))
         for votes in ("requested", "reply")]
@@ -318,13 +293,15 @@ def etcd(runs: Runs) -> Table:
     report = runs.load["emulated"]
     own = report["etcd"]
     lone = row_in(report["results"], decisions="etcd", clients=1, participants=2, votes="reply")
-    return [["case", "result"]] + [[name, number(found["median"]) + unit] for name, found, unit in (
+    rows = (
         ("a bare compare-and-set (CAS)", own["cas_us"], " µs"),
         ("latency that etcd adds to a lone client's commit", lone["added_latency_in_cas"], " CAS"),
         ("decisions in the time of one CAS, 16 clients",
          row_in(own["decisions"], clients=16)["ratio_to_cas_rate"], ""),
         ("servers blocked after `SIGKILL` of the coordinator", own["blocked_after_kill_ms"], " ms"),
-        ("the same after `SIGSTOP`", own["blocked_after_stop_ms"], " ms"))]
+        ("the same after `SIGSTOP`", own["blocked_after_stop_ms"], " ms"))
+    return [["with nodes over gRPC", "result"]] + [
+        [name, number(found["median"]) + unit] for name, found, unit in rows]
 
 
 def features(runs: Runs) -> Table:
@@ -394,29 +371,9 @@ def bindings(runs: Runs) -> Table:
         for row in runs.bindings if row["language"] != "C++"]
 
 
-def readme(runs: Runs) -> Table:
-    return [["case", "compared with", "ratio"],
-            ["time of a forced append on emulated persistent memory", "a bare copy and fence",
-             force_ratio(runs, "cinnabar", 256)],
-            ["the same with libpmemlog", "a bare copy and fence",
-             force_ratio(runs, "libpmemlog", 256)],
-            ["rate of one writer on a disk", *disk_force(runs, 256)[1:]],
-            ["rate of 32 writers on a disk, with group commit", *shared_stream(runs, 32)[1:]],
-            ["rate of transactions between two processes, over TCP", "the same over gRPC",
-             times(one_transaction(runs, "tcp")["ratio_to_grpc"]["median"])],
-            ["the same over shared memory", "the same over gRPC",
-             times(one_transaction(runs, "ucx")["ratio_to_grpc"]["median"])],
-            ["time of such a transaction over TCP", "a bare two-phase commit",
-             one_transfer(runs, "ratio_to_floor", clients=1)],
-            ["the same with 64 in flight in an Asio loop", "a bare two-phase commit",
-             one_transfer(runs, "ratio_to_floor", event_loops=True)],
-            ["the same with 16 clients and TLS", "plain text",
-             one_transfer(runs, "ratio_to_plain_text", tls=True)]]
-
-
 TABLES: dict[str, Callable[[Runs], Table]] = {
     table.__name__: table for table in (machine, force, batch, recovery, device, disk,
                                         group_commit, in_flight, local, threads, processes, calls,
                                         load, etcd, links, transfers, early_votes, python_nodes,
                                         python_loops, smallbank, store, memory, features, backup,
-                                        rocksdb_plugin, raft_engines, raft_store, bindings, readme)}
+                                        rocksdb_plugin, raft_engines, raft_store, bindings)}

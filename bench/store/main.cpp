@@ -1,5 +1,5 @@
 // Measures KeyValueStore beside a hand-written LoggedState, RocksDB, LMDB and SQLite.
-// engine/doc/BENCHMARKS.md describes the method, and --help the options.
+// engine/doc/internals/BENCHMARK_METHODS.md describes the method, and --help the options.
 #include <benchmark/benchmark.h>
 
 #include <algorithm>
