@@ -5,9 +5,9 @@
 // one is refused, wrong_thread; one that was started when that one had ended may be taken for it).
 // close(), moving and destruction need that no other call is running. The library starts threads
 // only for its parallel recovery, while a pool grows ahead of need, to sync a mirror on a disk, and
-// for request_force, force_lazy_within and wait_async. It installs no signal handler (bus_error.hpp
-// has one to ask for). In a child process after fork every call on the parent's log fails with
-// `forked`; the child may open logs of its own.
+// for request_force, force_lazy_within and wait_async. It installs a signal handler only for
+// SIGABRT, while libpmemobj writes to a disk; bus_error.hpp offers one for SIGBUS. After fork,
+// every call on the parent's log fails with `forked` in the child, which may open logs of its own.
 //
 // Locking. A pool is open for writing in one place at a time, on overlayfs too. A child of fork()
 // does not keep the lock. A copy of the file can be open beside the original. Any number of
