@@ -1,6 +1,7 @@
-"""Runs the recipes of BACKUP.md that copy a backup, with local folders as their targets."""
+"""Runs the recipes of BACKUP.md and MIRROR.md, with local folders as their targets."""
 import os
 import random
+import re
 import shutil
 import signal
 import subprocess
@@ -8,10 +9,39 @@ import time
 import unittest
 from pathlib import Path
 
-from program import CORRUPT, IO, TIMEOUT_S, ProgramTest
+from program import CORRUPT, IO, PROGRAM, TIMEOUT_S, ProgramTest
 
 ROOT = Path(__file__).parents[2]
 MANUAL = (ROOT / "engine/doc/operating/BACKUP.md").read_text().splitlines()
+
+
+class Example(ProgramTest):
+    def setUp(self):
+        super().setUp()
+        self.pool = Path(self.folder, "orders.pool")
+        self.create(stream="orders")
+        self.append(b"record\n", stream="orders")
+
+    def run_block(self, page, index, result):
+        """Runs a block of the page's commands, which must leave the record in the pool `result`."""
+        text = (ROOT / "engine/doc/operating" / page).read_text()
+        block = re.findall(r"^```sh\n(.*?)^```", text, re.M | re.S)[index]
+        script = 'cinnabar() { "$0" "$@"; }\n' + block.replace("/mnt/backup", ".")
+        done = subprocess.run(["sh", "-ec", script, os.path.abspath(PROGRAM)], cwd=self.folder,
+                              capture_output=True, timeout=TIMEOUT_S)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertEqual(self.ok("dump", Path(self.folder, result), "--stream", "orders"),
+                         b"record\n")
+
+    def test_a_backup_is_restored(self):
+        self.run_block("BACKUP.md", 0, "new.pool")
+
+    def test_a_pool_is_rebuilt_from_its_mirror(self):
+        self.run_block("MIRROR.md", 0, "orders.pool")
+        self.assertTrue(self.pool.exists())
+
+    def test_a_copy_is_restored_with_its_archive(self):
+        self.run_block("MIRROR.md", -1, "restored.pool")
 
 
 class Recipe(ProgramTest):
@@ -94,20 +124,20 @@ class Recipe(ProgramTest):
 @unittest.skipUnless(shutil.which("rsync"), "needs rsync")
 class Rsync(Recipe):
     def test_an_interrupted_copy_is_completed(self):
-        self.interrupt_and_repeat(self.words_of("rsync "))
+        self.interrupt_and_repeat(self.words_of("rsync -a --exclude "))
 
     def test_a_missing_disk_does_not_empty_the_copy(self):
-        self.prune_and_lose_the_disk([*self.words_of("rsync "), "--delete-after"])
+        self.prune_and_lose_the_disk([*self.words_of("rsync -a --exclude "), "--delete-after"])
 
 
 @unittest.skipUnless(shutil.which("rclone"), "needs rclone")
 class Rclone(Recipe):
     def test_an_interrupted_copy_is_completed(self):
-        self.interrupt_and_repeat(self.words_of("rclone "))
+        self.interrupt_and_repeat(self.words_of("rclone copy --exclude "))
 
     def test_a_missing_disk_does_not_empty_the_copy(self):
         self.prune_and_lose_the_disk(
-            ["rclone", "sync", *self.words_of("rclone ")[2:], "--retries=1"])
+            ["rclone", "sync", *self.words_of("rclone copy --exclude ")[2:], "--retries=1"])
 
     @unittest.skipUnless(shutil.which("fusermount3") and os.access("/dev/fuse", os.W_OK),
                          "needs FUSE")
