@@ -1,4 +1,4 @@
-"""The alert rules in OPERATING.md, under promtool and on the metrics of real pools."""
+"""The alert rules in METRICS.md, under promtool and on the metrics of real pools."""
 import json
 import os
 import pathlib
@@ -11,7 +11,7 @@ import unittest
 from nodes import DIRECT_CONFIG, METRICS, NodesTest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-MANUAL = (ROOT / "engine/doc/operating/OPERATING.md").read_text()
+MANUAL = (ROOT / "engine/doc/reference/METRICS.md").read_text()
 RULES = re.search(r"```yaml\n(.*?)```", MANUAL, re.DOTALL)[1]
 MINUTES = 30
 

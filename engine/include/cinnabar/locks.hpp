@@ -10,7 +10,7 @@
 // NodeOptions::lock_timeout.
 //
 // Handlers. Those of one transaction's calls run at once. A handler that asks for a lock waits
-// until the others that have asked for a conflicting one have returned (guides/RPC.md).
+// until the others that have asked for a conflicting one have returned (reference/RPC_RULES.md).
 //
 // Threads. Any thread may call any method. A lock on one key that meets no conflict takes no shared
 // mutex. Conflicts take one that the tables of a process share. So does every request to a table

@@ -1,4 +1,4 @@
-// What monitoring needs of a Log or a RaftLog. operating/OPERATING.md lists the metrics and has
+// What monitoring needs of a Log or a RaftLog. reference/METRICS.md lists the metrics and has
 // alert rules. metrics.hpp serves them over HTTP, and has those of a node.
 //
 // Threads. Any thread may call these functions, but not while the log is being closed, moved or

@@ -493,7 +493,7 @@ class Node {
     // was killed before it committed, or ended too long ago; an operator decided for this node).
     Result<Outcome> outcome(const Tid& tid);
 
-    // For operators (operating/OPERATING.md). Both look at every transaction, under the node's
+    // For operators (operating/IN_DOUBT.md). Both look at every transaction, under the node's
     // lock, and change none. Empty in a forked child.
     std::vector<TransactionStatus> transactions();
     NodeCounters counters();

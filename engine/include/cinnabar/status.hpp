@@ -111,7 +111,7 @@ struct NodeCounters {
     Counts breadcrumbs_held = {};  // now, by kind
     Counts breadcrumbs_reclaimed = {};
 
-    // operating/OPERATING.md defines these under "Metrics".
+    // reference/METRICS.md defines these.
     uint64_t lock_requests_waiting = 0;
     Counts deadlocks = {};  // Victims, by their rule: "cycle", "wait_die", "turns" or "timeout".
     uint64_t calls_shed = 0;

@@ -1,4 +1,4 @@
-// The file of `cinnabar serve`, TOML. operating/OPERATING.md has its keys.
+// The file of `cinnabar serve`, TOML. reference/OPERATING_RULES.md has its keys.
 #pragma once
 
 #include <spdlog/common.h>

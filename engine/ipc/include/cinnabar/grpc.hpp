@@ -22,8 +22,8 @@
 //
 // Threads: everything may be called from any thread, but serve() and the destructor from one at a
 // time. Ownership: channels and stubs end before the node, which aborts its open Transactions. gRPC
-// does not survive a fork. guides/RPC.md has the rules, operating/OPERATING.md what operators
-// see.
+// does not survive a fork. guides/GRPC.md has an example, reference/RPC_RULES.md the rules, and
+// operating/IN_DOUBT.md what operators see.
 //
 // This is the one public header with types of gRPC.
 #pragma once

@@ -1,4 +1,4 @@
-// The Prometheus metrics of a node, a Log or a RaftLog. operating/OPERATING.md lists them. Link
+// The Prometheus metrics of a node, a Log or a RaftLog. reference/METRICS.md lists them. Link
 // cinnabar::metrics.
 //
 //   auto metrics = MetricsServer::open(*node, "0.0.0.0:9464");
