@@ -8,7 +8,7 @@
 
 namespace cinnabar::store_bench {
 
-// Returns the size that guides/SERVICES.md advises for a pool with this much saved state.
+// Returns the size that reference/STORE_RULES.md advises for a pool with this much saved state.
 constexpr uint64_t advised_pool_bytes(uint64_t state_bytes) {
     return 3 * state_bytes + (uint64_t{16} << 20);
 }

@@ -1,4 +1,4 @@
-// Transactions over the files of one folder. guides/SERVICES.md has an example and the limits.
+// Transactions over the files of one folder. guides/FILES.md has an example.
 //
 // A transaction sees its own changes, and other transactions see none of them before it commits.
 // After a crash, opening the node leaves all of its changes in the folder or none. A program that

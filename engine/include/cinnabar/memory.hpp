@@ -1,5 +1,5 @@
 // Transactions over memory that is mapped from files, after LRVM and Rio Vista. A transaction
-// declares a range and then stores to it. guides/SERVICES.md has an example and the limits.
+// declares a range and then stores to it. guides/MEMORY.md has an example.
 //
 // Threads. Any thread may use a RecoverableMemory, and one at a time a MemoryEdit.
 // Ownership. An edit ends before its node. A region is valid from Node::open until the

@@ -13,7 +13,7 @@
 //
 // A transaction's work in the database is its *branch*. The first statement borrows a connection
 // until the transaction ends. A branch that wrote is committed with PREPARE TRANSACTION and COMMIT
-// PREPARED. guides/POSTGRES.md describes recovery, alarms and limits.
+// PREPARED. reference/POSTGRES_RULES.md describes recovery, alarms and limits.
 //
 // Durability. When Transaction::commit succeeds, the branch is durable and will be committed. It is
 // visible by then unless the server failed to answer. In that case a thread of the Database repeats
