@@ -1,7 +1,7 @@
 // Crash tests of code that keeps its state in ordinary files: write, fsync, rename, shared
 // mappings. The workload's system calls on one directory are recorded with ptrace, and the recovery
-// runs on copies of the directory as a power failure could leave it. guides/CRASH_DIRECTORY.md
-// states the fault models and the limits. Link cinnabar::crash_directory.
+// runs on copies of the directory as a power failure could leave it. The fault models and the
+// limits are in reference/CRASH_DIRECTORY_RULES.md. Link cinnabar::crash_directory.
 //
 // Threads and processes: the calls block, and the test runs in forked copies of the calling
 // process: one for the oracle, one for the workload, and one for each recovery. None of them can

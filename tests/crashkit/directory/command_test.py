@@ -21,8 +21,9 @@ class Command(DirectoryRun):
         (self.db / "file0").write_text("old")
 
     def test_the_examples_of_the_manual(self):
-        for name in ("sqlite", "server"):
-            commands, shown = manual_example(name)
+        for name, guide in (("sqlite", "CRASH_TESTING.md"), ("server", "CRASH_DIRECTORY.md"),
+                            ("retry", "CRASH_DIRECTORY.md")):
+            commands, shown = manual_example(name, guide)
             (self.top / name).mkdir()
             done = subprocess.run(commands, shell=True, cwd=self.top / name, capture_output=True,
                                   text=True)

@@ -28,9 +28,9 @@ FAIL = ("--fail", "sync,write,rename", "--fail-runs", "100" if FULL else "4")
 PYTHON = "/usr/bin/python3 -S"  # Unlike a user's own Python, every user can run it.
 
 
-def manual_example(name):
+def manual_example(name, guide="CRASH_DIRECTORY.md"):
     """The commands of that example, with the program under test."""
-    manual = (Path(__file__).parents[3] / "engine/doc/guides/CRASH_DIRECTORY.md").read_text()
+    manual = (Path(__file__).parents[3] / "engine/doc/guides" / guide).read_text()
     commands = manual.split(f"<!-- command: {name} -->\n```sh\n")[1].split("```")[0]
     shown = manual.split(f"<!-- output: {name} -->\n```text\n")[1].split("...\n")[0]
     return commands.replace("cinnabar", PROGRAM), shown

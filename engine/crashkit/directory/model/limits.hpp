@@ -1,5 +1,5 @@
 // The limits of a directory test that a run can meet. Its report has a remark for each one that it
-// has met. guides/CRASH_DIRECTORY.md explains them.
+// has met. reference/CRASH_DIRECTORY_RULES.md explains them.
 #pragma once
 
 #include <cstdint>

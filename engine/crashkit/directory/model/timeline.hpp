@@ -1,6 +1,6 @@
 // The fault model applied to a recording: when each change becomes durable, which changes cannot
-// survive without which others, and where the crash points are. guides/CRASH_DIRECTORY.md has
-// the rules and their sources.
+// survive without which others, and where the crash points are. reference/CRASH_DIRECTORY_RULES.md
+// has the rules and their sources.
 #pragma once
 
 #include <algorithm>
