@@ -3,7 +3,7 @@
 // Pools are mapped. Where a page of one is gone (another process made the file shorter, the file
 // has holes and its file system is full, the medium lost the page), a load or a store raises
 // SIGBUS, and by default that ends the process with a core dump that names nothing. The library
-// installs no signal handler unless it is asked to, here. Log::open refuses a file that is shorter
+// installs no SIGBUS handler unless it is asked to, here. Log::open refuses a file that is shorter
 // than it must be; this is for what happens afterwards.
 #pragma once
 
