@@ -344,7 +344,8 @@ class Help(ProgramTest):
         for part in ("\n  0      The image", "\n- It is dynamically", "images \\\n      --recover"):
             self.assertIn(part, text)
         self.assertRegex(text, r"\n  --image-dir DIR +Directory[^(]*\(required\)")
-        self.assertRegex(text, r"\(needs\s+--dir;\s+not\s+with\s+--fail,\s+--printed-only\)")
+        self.assertRegex(
+            text, r"\(needs\s+--dir;\s+not\s+with\s+--fail,\s+--printed-only,\s+--operations\)")
 
     def test_a_mistyped_word_gets_a_suggestion(self):
         for typed, meant in (("craete", "cinnabar create"), ("INFO", "cinnabar info"),

@@ -26,10 +26,14 @@ if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
         list(APPEND programs "STORE_SHELL=$<TARGET_FILE:example_store_shell>")
     endif()
     foreach(part advice attributes command continuous environment failing_calls kernel_rules limits
-                 operations own_backups own_pools power_failures real_programs replies restarts
-                 search servers)
-        add_test(NAME directory.${part}
-                 COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${part}_test.py)
+                 operations.Habits operations.Verdicts operations.NoVerdict operations.RealPrograms
+                 operations.OwnStore own_backups own_pools power_failures real_programs replies
+                 restarts search servers)
+        # What follows a dot is a class of that file.
+        string(REPLACE "." ";" words ${part})
+        list(POP_FRONT words file)
+        add_test(NAME directory.${part} COMMAND ${Python3_EXECUTABLE} -B
+                 ${CMAKE_CURRENT_SOURCE_DIR}/${file}_test.py ${words})
         set_tests_properties(directory.${part} PROPERTIES LABELS crash TIMEOUT 3600
                              COST ${cost_long} ENVIRONMENT "${programs}")
     endforeach()

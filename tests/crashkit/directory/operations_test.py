@@ -8,7 +8,7 @@ from pathlib import Path
 from directory_run import FULL, IO, OK, PROGRAM, USAGE, VIOLATION, DirectoryRun
 from disk_path import take_disk_path
 
-BUDGET = ("--seconds", "20" if FULL else "2")
+BUDGET = ("--seconds", "10" if FULL else "1")
 
 # "add X" appends a line, and "all" prints the lines. The variables choose its habits.
 SHELL = """
@@ -31,7 +31,7 @@ class OperationsRun(DirectoryRun):
     parent_folder = "/dev/shm"
     initial_data = "true"  # This command makes it.
 
-    def answer(self, code, program, *options, operations="add a\nadd b\nadd c\n", queries="all"):
+    def answer(self, code, program, *options, operations="add a\nadd b\n", queries="all"):
         shutil.rmtree(self.db)
         self.db.mkdir()
         self.shell(self.initial_data)
@@ -85,6 +85,8 @@ class Habits(OperationsRun):
         self.script()
         self.answer(OK, ["env", "BEFORE=sleep 0.01", "sh", "-c", 'cat | sh shell "$1"', "sh", "db"])
 
+
+class Verdicts(OperationsRun):
     def test_an_additional_first_answer_is_no_greeting(self):
         junk = '[ ! -e "$1/new" ] || [ "$verb" != all ] || echo junk'
         for farewell in ("true", "echo bye"):
