@@ -2,6 +2,7 @@
 // its output. SOURCE is the structure's file, and NODE, TABLE or QUEUE says which one that is.
 //
 //   structure_shell FILE     reads lines "add N" and "ask N"
+#define _DEFAULT_SOURCE  // NOLINT
 #ifdef SOURCE
 #define main own_main
 #include SOURCE
