@@ -27,8 +27,11 @@ std::optional<std::string> rest_of_path(const std::string& path, const std::stri
 }
 
 void replace_all(std::string& text, const std::string& old, const std::string& replacement) {
-    for (size_t at = 0; (at = text.find(old, at)) != text.npos; at += replacement.size())
-        text.replace(at, old.size(), replacement);
+    std::string result;
+    std::string_view rest = text;
+    for (size_t at = 0; (at = rest.find(old)) != rest.npos; rest.remove_prefix(at + old.size()))
+        result.append(rest.substr(0, at)).append(replacement);
+    text = std::move(result.append(rest));
 }
 
 // Appends what the pipe has now, and closes it at its end.
