@@ -13,10 +13,18 @@ KEYS = 200 if IS_FULL else 24
 
 
 def script():
+    """The keys grow with time, and a key is often asked for soon after it was added."""
     print("seed", SEED)
     numbers = random.Random(SEED)
-    return ([f"{numbers.choice(['add', 'ask', 'ask'])} {numbers.randint(1, KEYS)}"
-             for _ in range(OPERATIONS)], [f"ask {key}" for key in range(1, KEYS + 1)])
+    operations, added = [], 1
+    for index in range(OPERATIONS):
+        key = numbers.randint(1, 4 + (KEYS - 4) * index // OPERATIONS)
+        if numbers.random() < 1 / 3:
+            operations.append(f"add {key}")
+            added = key
+        else:
+            operations.append(f"ask {numbers.choice([key, added])}")
+    return operations, [f"ask {key}" for key in range(1, KEYS + 1)]
 
 
 class Structures(InstructionRun):
