@@ -37,6 +37,8 @@ class OperationsRun(DirectoryRun):
         self.shell(self.initial_data)
         for name, text in (("operations", operations), ("queries", queries)):
             (self.top / name).write_bytes(text if isinstance(text, bytes) else text.encode())
+        if code == VIOLATION and "--complete" not in options:
+            options += ("--complete",)  # What is found must not depend on the machine's speed.
         return self.crash(code, program, "", *options)
 
     def words(self, workload, _check, *options):
@@ -53,7 +55,8 @@ class OperationsRun(DirectoryRun):
 
 class Habits(OperationsRun):
     def test_the_report_has_the_answer_and_both_that_were_allowed(self):
-        text = self.answer(VIOLATION, self.script(SYNC="true"), operations="add a\n\nadd b\n")
+        text = self.answer(VIOLATION, self.script(SYNC="true"), "--violations", "40",
+                           operations="add a\n\nadd b\n")
         self.assertIn("query 1 ('all') is answered with ", text)
         self.assertRegex(text, r"after a crash during operation 3 \('add b'\); allowed is 'a' if "
                                r"that was done, or 'a' if it was skipped")
