@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "cinnabar/types.hpp"
+#include "crashkit/command/replaced.hpp"
 #include "os/file.hpp"
 
 namespace cinnabar::crash::command {
@@ -27,13 +28,6 @@ std::string from_utf16(std::string_view bytes) {
         text += unit < 0x80 ? static_cast<char>(unit) : unit == 0xA0 ? ' ' : '?';
     }
     return text;
-}
-
-std::string replaced(std::string_view text, std::string_view old, std::string_view replacement) {
-    std::string result;
-    for (size_t at = 0; (at = text.find(old)) != text.npos; text.remove_prefix(at + old.size()))
-        result.append(text.substr(0, at)).append(replacement);
-    return result.append(text);
 }
 
 // Files that were joined can have several byte order marks, and several kinds of line ends.

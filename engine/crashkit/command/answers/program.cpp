@@ -7,6 +7,7 @@
 #include "cinnabar/types.hpp"
 #include "crashkit/command/answers/fed_process.hpp"
 #include "crashkit/command/answers/script.hpp"
+#include "crashkit/command/replaced.hpp"
 #include "crashkit/mapped/record/file_before.hpp"
 #include "crashkit/search/suspensions.hpp"
 #include "os/interruption.hpp"
@@ -24,14 +25,6 @@ std::optional<std::string> rest_of_path(const std::string& path, const std::stri
     if (resolved != tested && !resolved.starts_with(tested + "/")) return std::nullopt;
     const bool lacks_slash = path.ends_with('/') && !resolved.ends_with('/');
     return resolved.substr(tested.size()) + (lacks_slash ? "/" : "");
-}
-
-void replace_all(std::string& text, const std::string& old, const std::string& replacement) {
-    std::string result;
-    std::string_view rest = text;
-    for (size_t at = 0; (at = rest.find(old)) != rest.npos; rest.remove_prefix(at + old.size()))
-        result.append(rest.substr(0, at)).append(replacement);
-    text = std::move(result.append(rest));
 }
 
 // Appends what the pipe has now, and closes it at its end.
@@ -165,7 +158,7 @@ Result<Answers> Program::run(const std::string& copy, std::string_view input,
     }
     std::string head = answers.output.substr(0, answers.bytes_before_input);
     for (std::string* text : {&head, &answers.output, &answers.errors})
-        replace_all(*text, copy, tested_);
+        *text = replaced(*text, copy, tested_);
     answers.bytes_before_input = head.size();
     return std::move(answers);
 }
