@@ -12,12 +12,13 @@ class Suspensions {
     using Clock = std::chrono::steady_clock;
 
     // Returns the steady clock's time, less the suspensions since this object was made. The owner
-    // calls it several times a second, so that a longer gap shows a suspension.
+    // calls it ten times a second or more, so that a longer gap shows a suspension. A little of
+    // each gap counts, so that a limit also ends on an overloaded machine.
     Clock::time_point now() {
-        constexpr std::chrono::milliseconds kGapMax(500);
+        constexpr std::chrono::milliseconds kGapMax(200), kCounted(25);
         const Clock::time_point present = Clock::now();
         if (const auto gap = present - std::exchange(last_, present); gap > kGapMax)
-            total_ += gap - kGapMax;
+            total_ += gap - kCounted;
         return present - total_;
     }
 

@@ -216,6 +216,25 @@ class Restarts(DirectoryRun):
             (self.top / "resumed").touch()
         self.assertEqual(job.returncode, OK)
 
+    def test_pauses_that_add_up_to_more_than_the_limit_of_a_recovery_are_no_hang(self):
+        """Each recovery but the one that sees `asked` returns at once."""
+        check = (f"f() {{ [ -e \"$1/log\" ] && mkdir {self.top}/asked 2>/dev/null || return 0; "
+                 f"read -r _ < {self.top}/resumed; }}; f")
+        os.mkfifo(self.top / "resumed")
+        with subprocess.Popen(self.words("touch db/log", check, "--milliseconds", "3000"),
+                              cwd=self.top, stdout=subprocess.PIPE, start_new_session=True) as job:
+            self.wait_until((self.top / "asked").exists)
+            resumed = os.open(self.top / "resumed", os.O_RDWR)
+            self.addCleanup(os.close, resumed)
+            for _ in range(8):
+                os.killpg(job.pid, signal.SIGSTOP)
+                time.sleep(0.6)
+                os.killpg(job.pid, signal.SIGCONT)
+                time.sleep(0.1)
+            os.write(resumed, b"go\n")
+            report = job.stdout.read()
+        self.assertEqual(job.returncode, OK, report)
+
 
 if __name__ == "__main__":
     unittest.main()
