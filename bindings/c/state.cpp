@@ -195,7 +195,9 @@ class State final : public LoggedState, public ServiceMember {
         check_result(callback(callbacks_.context, fields.data(), fields.size()));
     }
     static void check_result(int32_t result) {
-        if (result < 0) throw std::runtime_error("its callback returned " + std::to_string(result));
+        if (result < 0)
+            throw std::runtime_error("its callback has failed with the code " +
+                                     std::to_string(result));
     }
 
     const cnb_state_options callbacks_;

@@ -146,7 +146,9 @@ TEST_P(Calls, RepliesAreFetchedLaterOrNever) {
     stub->async()->Add(&contexts[1], &by_one, &done[1],
                        [&](const grpc::Status&) { is_through.set_value(); });
     attached.reset();
-    EXPECT_EQ(code_of(change.commit()), Errc::working);
+    const auto early = change.commit();
+    ASSERT_EQ(code_of(early), Errc::working);
+    EXPECT_NE(early.error().message.find("wait for every call"), std::string::npos);
     grpc::Status status;
     void* tag = &status;
     bool ok = false;

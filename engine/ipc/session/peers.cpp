@@ -13,8 +13,9 @@ namespace {
 using std::chrono::milliseconds;
 
 tl::unexpected<Error> not_configured(const std::string& address) {
-    return fail(Errc::invalid_argument,
-                "'" + address + "' is not a configured peer of this node: add it to `peers`");
+    return fail(Errc::invalid_argument, "'" + address +
+                                            "' is not a peer of this node, or is being removed: "
+                                            "add it to `peers`, or call add_peer");
 }
 
 std::string cause_of(const Routes::Status& status) {
