@@ -1,46 +1,44 @@
 #include "crashkit/trace/boot_id.hpp"
 
-#include <sys/mman.h>
-#include <sys/ptrace.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <array>
-#include <cstring>
-#include <string>
+#include <cstdlib>
+#include <memory>
 #include <string_view>
 
 #include "crashkit/trace/failures.hpp"
+#include "crashkit/trace/injection.hpp"
 
 namespace cinnabar::crash {
 
 namespace {
 
 constexpr std::string_view kBootIdPath = "/proc/sys/kernel/random/boot_id";
-constexpr std::string_view kRandomIdPath = "/proc/sys/kernel/random/uuid";
+constexpr const char* kRandomIdPath = "/proc/sys/kernel/random/uuid";
 
-using PathWords = std::array<uint64_t, (kBootIdPath.size() + 1) / sizeof(uint64_t)>;
-static_assert(sizeof(PathWords) == kBootIdPath.size() + 1);
-
-PathWords words_of(std::string_view path) {
-    PathWords words = {};
-    path.copy(reinterpret_cast<char*>(words.data()), sizeof words - 1);
-    return words;
+std::string random_id() {
+    std::array<char, 64> id = {};
+    const auto length =
+        os::File::open_quietly(kRandomIdPath).read(0, std::as_writable_bytes(std::span(id)));
+    if (length.value_or(0) == 0) throw_system_error("cannot create a boot id");
+    return {id.data(), *length};
 }
 
-// Unlike process_vm_writev, this can change a constant.
-void write_path(pid_t thread, uint64_t address, const PathWords& words) {
-    for (size_t at = 0; at < words.size(); ++at)
-        ::ptrace(PTRACE_POKEDATA, thread, address + at * sizeof(uint64_t), words[at]);
-}
-
-os::Descriptor file_with_random_id() {
-    std::array<std::byte, 64> id = {};
-    const size_t length =
-        os::File::open_quietly(std::string(kRandomIdPath)).read(0, id).value_or(0);
-    os::Descriptor file(::memfd_create("boot_id", MFD_CLOEXEC));
-    if (length == 0 || ::write(file.get(), id.data(), length) < 0)
-        throw_system_error("cannot create a boot id");
-    return file;
+// A process of any user must be able to open it, so TMPDIR may not do. Returns its path, or an
+// empty string.
+std::string temporary_file_with(const std::string& id) {
+    for (std::string path : {"/dev/shm", "/tmp"}) {
+        path += "/cinnabar-boot-id.XXXXXX";
+        const os::Descriptor file(::mkostemp(path.data(), O_CLOEXEC));
+        if (!file.valid()) continue;
+        if (::write(file.get(), id.data(), id.size()) == std::ssize(id) &&
+            ::fchmod(file.get(), 0444) == 0)
+            return path;
+        ::unlink(path.c_str());
+    }
+    return "";
 }
 
 }  // namespace
@@ -49,20 +47,15 @@ bool opens_boot_id(const FileCall& call) {
     return call.verb == Verb::open && call.path == kBootIdPath;
 }
 
-// A process of another user cannot open our descriptors, and gets a new id for each read.
-std::function<void()> NewBootId::redirect(const FileCall& call,
-                                          std::span<const uint64_t, 6> arguments) {
-    const pid_t thread = call.thread;
-    const uint64_t address = arguments[call.is("open") ? 0 : 1];
-    PathWords path = {};
-    if (!read_memory(thread, address, &path, sizeof path) || path != words_of(kBootIdPath))
-        return {};
-    if (!file_.valid()) file_ = file_with_random_id();
-    const auto process = os::status_of(process_path(thread));
-    const bool can_open_ours = process && process->st_uid == ::geteuid();
-    write_path(thread, address,
-               words_of(can_open_ours ? descriptor_path(::getpid(), file_.get()) : kRandomIdPath));
-    return [=] { write_path(thread, address, path); };
+std::function<void()> NewBootId::redirect(const FileCall& call) {
+    if (id_.empty()) id_ = random_id();
+    const std::string file = temporary_file_with(id_);
+    const std::string path = file.empty() ? kRandomIdPath : file;
+    const auto restore = replace_argument(call.thread, call.is("open") ? 0 : 1,
+                                          std::as_bytes(std::span(path.c_str(), path.size() + 1)));
+    // The file also goes if the thread is killed, and its call never returns.
+    const std::shared_ptr<void> remover(nullptr, [file](void*) { ::unlink(file.c_str()); });
+    return [restore, remover] { restore(); };
 }
 
 }  // namespace cinnabar::crash

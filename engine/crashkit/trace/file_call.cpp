@@ -157,6 +157,10 @@ constexpr auto kSignatures = std::to_array<Signature>({
     {"kill", Verb::signal, "of"},
     {"rt_sigqueueinfo", Verb::signal, "of"},
     {"pidfd_send_signal", Verb::signal, ".f"},
+    {"epoll_wait", Verb::sleep, ""},
+    {"epoll_pwait", Verb::sleep, ""},
+    {"epoll_pwait2", Verb::sleep, "", 441},
+    {"rt_sigtimedwait", Verb::sleep, ""},
 });
 constexpr uint32_t kForeignTag = kSignatures.size();
 
@@ -176,6 +180,8 @@ std::vector<scmp_arg_cmp> conditions_of(const Signature& call) {
     if (call.function == std::string_view("lseek")) return {masked(2, UINT32_MAX, SEEK_END)};
     if (const std::string_view name = call.function; name == "fstat" || name == "pread64")
         return {{5, SCMP_CMP_NE, kUntracedMarker, 0}};
+    if (const std::string_view name = call.function; name == "epoll_wait" || name == "epoll_pwait")
+        return {{3, SCMP_CMP_NE, 0, 0}};
     std::vector<scmp_arg_cmp> commands;
     if (call.function == std::string_view("fcntl"))
         for (const int command :

@@ -6,8 +6,11 @@
 #include <sys/uio.h>
 #include <sys/user.h>
 
+#include <array>
 #include <climits>
 #include <cstddef>
+#include <cstring>
+#include <utility>
 
 #include "crashkit/trace/failures.hpp"
 #include "crashkit/trace/unlocked.hpp"
@@ -26,22 +29,40 @@ void transfer(__ptrace_request request, pid_t thread, long kind, T& value) {
         throw_system_error("cannot change a system call of the workload");
 }
 
-template <class Change>
-void change_registers(pid_t thread, const Change& change) {
+user_regs_struct registers_of(pid_t thread) {
     user_regs_struct registers = {};
     transfer(PTRACE_GETREGSET, thread, NT_PRSTATUS, registers);
+    return registers;
+}
+
+template <class Change>
+void change_registers(pid_t thread, const Change& change) {
+    user_regs_struct registers = registers_of(thread);
     change(registers);
     transfer(PTRACE_SETREGSET, thread, NT_PRSTATUS, registers);
 }
 
-void set_third_argument(pid_t thread, uint64_t value) {
-    change_registers(thread, [value](user_regs_struct& registers) {
+// Returns the former value.
+uint64_t exchange_argument(pid_t thread, size_t index, uint64_t value) {
+    change_registers(thread, [&](user_regs_struct& registers) {
 #if defined(__x86_64__)
-        registers.rdx = value;
+        const std::array all = {&registers.rdi, &registers.rsi, &registers.rdx, &registers.r10};
+        value = std::exchange(*all.at(index), value);
 #else
-        registers.regs[2] = value;
+        value = std::exchange(registers.regs[index], value);
 #endif
     });
+    return value;
+}
+
+// The thread's code may use the stack down to this address.
+uint64_t end_of_used_stack(pid_t thread) {
+#if defined(__x86_64__)
+    constexpr uint64_t kRedZoneBytes = 128;
+    return registers_of(thread).rsp - kRedZoneBytes;
+#else
+    return registers_of(thread).sp;
+#endif
 }
 
 // Linux stops a write only between pages. A small append, or a write into zeros, is halved anyway,
@@ -74,13 +95,39 @@ void fail_call(pid_t thread, int error) {
     });
 }
 
+std::function<void()> replace_argument(pid_t thread, size_t index, uint64_t value) {
+    return [=, former = exchange_argument(thread, index, value)] {
+        exchange_argument(thread, index, former);
+    };
+}
+
+std::function<void()> replace_argument(pid_t thread, size_t index,
+                                       std::span<const std::byte> bytes) {
+    constexpr size_t kWordBytes = sizeof(uint64_t);
+    const uint64_t address =
+        (end_of_used_stack(thread) - bytes.size()) / kWordBytes * kWordBytes - kWordBytes;
+    for (size_t at = 0; at < bytes.size(); at += kWordBytes) {
+        uint64_t word = 0;
+        std::memcpy(&word, &bytes[at], std::min(kWordBytes, bytes.size() - at));
+        ::ptrace(PTRACE_POKEDATA, thread, address + at, word);
+    }
+    return replace_argument(thread, index, address);
+}
+
+std::optional<uint64_t> interrupted_call([[maybe_unused]] pid_t thread) {
+#if defined(__x86_64__)
+    const user_regs_struct registers = registers_of(thread);
+    const bool is_in_call = static_cast<int64_t>(registers.orig_rax) >= 0;
+    if (is_in_call && static_cast<int64_t>(registers.rax) == -EINTR) return registers.orig_rax;
+#endif
+    return std::nullopt;
+}
+
 void restart_call_unless_handled([[maybe_unused]] pid_t thread) {
 #if defined(__x86_64__)
     constexpr int64_t kRestartWithoutHandler = 514;  // The kernel calls it ERESTARTNOHAND.
     change_registers(thread, [](user_regs_struct& registers) {
-        const bool is_in_call = static_cast<int64_t>(registers.orig_rax) >= 0;
-        if (is_in_call && static_cast<int64_t>(registers.rax) == -EINTR)
-            registers.rax = static_cast<uint64_t>(-kRestartWithoutHandler);
+        registers.rax = static_cast<uint64_t>(-kRestartWithoutHandler);
     });
 #endif
 }
@@ -111,7 +158,7 @@ std::function<void()> shorten_write(const FileCall& call, std::span<const uint64
     while (length > parts[last].iov_len) length -= parts[last++].iov_len;
     const uint64_t address = arguments[1] + last * sizeof(iovec) + offsetof(iovec, iov_len);
     const auto pass = [=](uint64_t vectors, uint64_t last_length) {
-        set_third_argument(thread, is_vector ? vectors : last_length);
+        exchange_argument(thread, 2, is_vector ? vectors : last_length);
         if (is_vector) ::ptrace(PTRACE_POKEDATA, thread, address, last_length);
     };
     pass(last + 1, length);

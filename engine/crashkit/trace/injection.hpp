@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <span>
 
 #include "crashkit/trace/file_call.hpp"
@@ -14,9 +15,15 @@ namespace cinnabar::crash {
 // The call is not executed, and returns this error. Throws Error.
 void fail_call(pid_t thread, int error);
 
-// The thread has stopped before a signal. The kernel sends a traced thread even the signals that it
-// ignores, and calls such as epoll_wait then fail with EINTR. This makes such a call start again,
-// with its whole timeout, unless a handler runs. It does so only on x86-64. Throws Error.
+// The argument with this index becomes the value, or the address of a copy of the bytes. The result
+// restores it, and must be called when the call returns. Throws Error.
+std::function<void()> replace_argument(pid_t thread, size_t index, uint64_t value);
+std::function<void()> replace_argument(pid_t thread, size_t index,
+                                       std::span<const std::byte> bytes);
+
+// These two are for a thread that has stopped at the end of a call, or before a signal. The first
+// returns the number of a call that has failed with EINTR, but only on x86-64. Both throw Error.
+std::optional<uint64_t> interrupted_call(pid_t thread);
 void restart_call_unless_handled(pid_t thread);
 
 // Lets a write run. The result must be called when it returns, and makes it return this error with

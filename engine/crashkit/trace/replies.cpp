@@ -182,6 +182,7 @@ void Replies::end(const FileCall& call, std::optional<int64_t> result) {
 // of everything until that call has returned.
 void Replies::receive_forwarded(Process& process, const FileCall& call) {
     if (!call.input) return;
+    if (S_ISSOCK(call.input->st_mode) && !process.is_writer) limits_.insert(Limit::shared_memory);
     FileCall& read = process.looks[call.thread] = FileCall();
     read.status = read.input = call.input;
     look(process, read);

@@ -61,6 +61,15 @@ Ancestry ancestry_of(pid_t thread) {
     return found;
 }
 
+bool has_handler(pid_t thread, int signal) {
+    constexpr std::string_view kKey = "SigCgt:";
+    std::ifstream status(process_path(thread) + "/status");
+    for (std::string line; std::getline(status, line);)
+        if (line.starts_with(kKey))
+            return (std::stoull(line.substr(kKey.size()), nullptr, 16) >> (signal - 1) & 1) != 0;
+    return false;
+}
+
 std::vector<OpenDescriptor> descriptors_of(pid_t thread) {
     std::vector<OpenDescriptor> found;
     std::error_code error;

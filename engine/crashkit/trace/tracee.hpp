@@ -38,6 +38,7 @@ struct Ancestry {
     pid_t parent = 0;
 };
 Ancestry ancestry_of(pid_t thread);
+bool has_handler(pid_t thread, int signal);
 
 struct OpenDescriptor {
     int number = -1;

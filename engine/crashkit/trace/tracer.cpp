@@ -20,6 +20,7 @@
 #include "crashkit/trace/boot_id.hpp"
 #include "crashkit/trace/failures.hpp"
 #include "crashkit/trace/injection.hpp"
+#include "crashkit/trace/interrupted_waits.hpp"
 #include "crashkit/trace/paths.hpp"
 #include "crashkit/trace/submission.hpp"
 #include "os/file.hpp"
@@ -114,7 +115,7 @@ class Session {
     }
 
   private:
-    enum class Purpose : uint8_t { observed, output, redirected };
+    enum class Purpose : uint8_t { observed, output, changed };
     struct Followed {
         FileCall call;
         std::function<void()> at_return = {};
@@ -222,7 +223,7 @@ class Session {
         if (event == 0) {
             observer_.before_signal(signal);
             deaths_.before_signal(thread, signal);
-            if (signal != SIGSEGV) restart_call_unless_handled(thread);
+            if (signal != SIGSEGV) waits_.before_signal(thread, signal);
         }
         go_on(thread, event == 0 ? signal : 0);
     }
@@ -231,7 +232,12 @@ class Session {
         const auto info = call_of(thread);
         if (!info) return;
         auto call = decode(thread, info->seccomp.ret_data, info->seccomp.args, job_.watched);
+        waits_.before_call(thread, info->seccomp.nr);
         if (!call) return go_on(thread);
+        if (call->verb == Verb::sleep) {
+            auto at_return = waits_.before_sleep(*call, info->seccomp.args);
+            return follow({std::move(*call), std::move(at_return), 0, Purpose::changed}, false);
+        }
         deaths_.before_call(*call, info->seccomp.args);
         read_output();
         if ((call->verb == Verb::write || call->verb == Verb::send) &&
@@ -240,8 +246,8 @@ class Session {
             return follow({.call = std::move(*call), .purpose = Purpose::output}, true);
         }
         if (job_.follows_power_failure && opens_boot_id(*call)) {
-            auto restore = boot_id_.redirect(*call, info->seccomp.args);
-            return follow({std::move(*call), std::move(restore), 0, Purpose::redirected}, true);
+            auto restore = boot_id_.redirect(*call);
+            return follow({std::move(*call), std::move(restore), 0, Purpose::changed}, true);
         }
         const Observer::Next next = observer_.begin(*call);
         if (next == Observer::Next::ignore) return go_on(thread);
@@ -284,7 +290,7 @@ class Session {
             return observer_.after_output();
         }
         if (at_return && result) at_return();
-        if (purpose == Purpose::redirected) return;
+        if (purpose == Purpose::changed) return;
         if (call.verb == Verb::submit && result > 0)
             await_parts(call, static_cast<uint64_t>(*result), first_completion);
         observer_.end(call, result);
@@ -293,6 +299,7 @@ class Session {
     void abandon(pid_t thread) {
         std::erase(waiting_, thread);
         postponed_.erase(thread);
+        waits_.thread_ended(thread);
         leave(thread, std::nullopt);
     }
 
@@ -344,6 +351,7 @@ class Session {
     std::optional<Ending> ending_;  // of the first process
     Deaths deaths_;
     NewBootId boot_id_;
+    InterruptedWaits waits_;
     bool is_killed_ = false;
     std::set<pid_t> threads_;
     std::map<pid_t, Followed> followed_;

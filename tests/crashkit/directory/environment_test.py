@@ -28,13 +28,53 @@ WAIT = """
     }
 """
 
+# Children end more often than the wait would. With `threads`, another thread may take their signals.
+BUSY_WAIT = """
+    #include <errno.h>
+    #include <pthread.h>
+    #include <signal.h>
+    #include <sys/epoll.h>
+    #include <sys/socket.h>
+    #include <sys/wait.h>
+    #include <unistd.h>
+    static void* run_children(void* parent) {
+        for (;;) {
+            const pid_t child = fork();
+            if (child == 0) _exit(0);
+            while (waitpid(child, 0, WNOHANG) == 0) write(-1, "", 0);
+            if (parent) kill(getppid(), SIGCHLD), usleep(20000);
+        }
+    }
+    int main(int argc, char** argv) {
+        const struct timespec time = {0, 500000000};
+        const int poller = epoll_create1(0);
+        struct epoll_event event;
+        sigset_t none;
+        pthread_t thread;
+        int ends[2], result;
+        sigemptyset(&none);
+        socketpair(AF_UNIX, SOCK_STREAM, 0, ends);
+        setsockopt(ends[0], SOL_SOCKET, SO_RCVTIMEO, &(struct timeval){0, 500000}, sizeof time);
+        pid_t other = 0;
+        if (argc > 2) pthread_create(&thread, 0, run_children, 0);
+        else if ((other = fork()) == 0) run_children(argv);
+        if (argv[1][0] == 'e') result = epoll_wait(poller, &event, 1, 500);
+        if (argv[1][0] == 'p') result = epoll_pwait2(poller, &event, 1, &time, 0);
+        if (argv[1][0] == 's') result = sigtimedwait(&none, 0, &time);
+        if (argv[1][0] == 'r') result = 0, recv(ends[0], &event, 1, 0);
+        result = result < 0 && errno == EINTR;
+        if (other) kill(other, SIGKILL);
+        return result;
+    }
+"""
+
 GO_WRITER = """
     package main
-    import ("bufio"; "fmt"; "os")
+    import ("bufio"; "fmt"; "os"; "text/template")
     func save(file *os.File) {
         writer := bufio.NewWriter(file)
         fmt.Fprintln(writer, "ore")
-        writer.Flush()
+        template.Must(template.New("").Parse("{{.Flush}}")).Execute(writer, writer)
     }
     func main() {
         file, _ := os.OpenFile("db/log", os.O_WRONLY, 0)
@@ -56,11 +96,21 @@ class Environment(DirectoryRun):
             with self.subTest(words):
                 self.crash(OK, f"./wait {words}; {COMMIT}", "ls", "--images", "1")
 
+    def test_a_wait_ends_although_ignored_signals_keep_coming(self):
+        self.write("wait.c", BUSY_WAIT)
+        self.shell("cc -w -pthread wait.c -o wait")
+        for words in "epoll", "pwait2", "sigtimedwait", "recv", "epoll threads":
+            with self.subTest(words):
+                self.crash(OK, f"./wait {words}; {COMMIT}", "ls", "--images", "1",
+                           "--workload-seconds", "40")
+
     def test_a_recovery_finds_a_new_boot_id_that_stays_the_same(self):
         self.write("check.py", f"""
             import os, uuid
             one, other = (open("{BOOT_ID}").read() for _ in range(2))
             assert one == other == os.popen("cat {BOOT_ID}").read()
+            assert one == open(os.open("{BOOT_ID}", os.O_NOFOLLOW)).read()
+            assert one == os.popen("cd /proc/sys/kernel; cat random/./boot_id").read()
             assert uuid.UUID(one.strip()) and one != open("boot").read()
         """)
         self.crash(OK, f"cat {BOOT_ID} > boot; {COMMIT}", f"{PYTHON} check.py", "--images", "1")
@@ -69,8 +119,10 @@ class Environment(DirectoryRun):
 
     @unittest.skipUnless(os.geteuid() == 0, "it needs root")
     def test_so_does_one_of_another_user(self):
-        self.write("check.sh",
-                   f'id=$(setpriv --reuid 65534 cat {BOOT_ID}) && [ "$id" != $(cat boot) ]')
+        self.write("check.sh", f"""
+            id=$(setpriv --reuid 65534 cat {BOOT_ID}) && [ "$id" != $(cat boot) ] &&
+                [ "$id" = $(setpriv --bounding-set=-all cat {BOOT_ID}) ]
+        """)
         self.crash(OK, f"cat {BOOT_ID} > boot; {COMMIT}", "sh check.sh", "--images", "1")
 
     def test_only_a_restart_after_a_power_failure_finds_a_new_one(self):

@@ -130,6 +130,14 @@ class Replies(DirectoryRun):
                 with self.subTest(copy=copy, steps=steps):
                     self.run_script(code, before + LATE % f"log := put(), {steps}")
 
+    def test_a_client_that_forwards_its_reply_is_named_as_a_limit(self):
+        self.assertIn("forwards data", self.run_script(OK, """
+pipe = os.pipe()
+os.splice(serve(lambda out: (os.fsync(put()), os.write(out, b"OK"))), pipe[1], 2)
+os.read(pipe[0], 2)
+acknowledge()
+"""))
+
     def test_a_copy_tells_what_its_source_knew(self):
         script = """
 finished, later, go = os.pipe(), os.pipe(), os.pipe()
