@@ -150,11 +150,22 @@ static void call_others(const char* wanted) {
     CALL(refused_take, 0, sem_trywait(&semaphore));
 }
 
+static void do_once(void) {}
+
+static void call_threads(const char* wanted) {
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_t thread = 0;
+    CALL(first_once, 0, pthread_once(&once, do_once));
+    CALL(later_once, pthread_once(&once, do_once), pthread_once(&once, do_once));
+    CALL(join, pthread_create(&thread, NULL, do_nothing, NULL), pthread_join(thread, NULL));
+}
+
 int main(int argc, char** argv) {
     sigaction(SIGTRAP, &(struct sigaction){.sa_sigaction = on_step, .sa_flags = SA_SIGINFO}, NULL);
     if (argc == 5) pool = map_file(argv[4], 4096);
     if (argc > 3) set_up(strcmp(argv[3], "threads") == 0);
     call_mutexes(argc > 3 ? argv[2] : NULL);
     call_others(argc > 3 ? argv[2] : NULL);
+    call_threads(argc > 3 ? argv[2] : NULL);
     return argc > 3;
 }

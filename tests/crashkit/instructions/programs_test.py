@@ -25,6 +25,37 @@ JOB = """
 FLUSHED_JOB = """pool[8] = 7; if (is_right) PERSIST(pool[8]);
     pool[0] = 1; PERSIST(pool[0]); msync((void*)pool, 4096, MS_SYNC);"""
 OWN_MMAP = "void* mmap(void* at, size_t n, int prot, int flags, int file, off_t offset) { %s }"
+BY_INSTRUCTION = """long result = SYS_mmap;
+    register long r10 __asm__("r10") = flags, r8 __asm__("r8") = file;
+    register long r9 __asm__("r9") = offset;
+    __asm__ volatile("syscall" : "+a"(result) : "D"(at), "S"(n), "d"((long)prot), "r"(r10),
+                     "r"(r8), "r"(r9) : "rcx", "r11", "memory");
+    return (void*)result;"""
+
+# Its constructor waits for a thread, which is the first to signal a condition variable.
+PLUGIN = """
+    #include <pthread.h>
+    static pthread_cond_t ready = PTHREAD_COND_INITIALIZER;
+    static void* work(void* unused) { return pthread_cond_signal(&ready), unused; }
+    __attribute__((constructor)) static void start(void) {
+        pthread_t thread;
+        pthread_create(&thread, 0, work, 0);
+        pthread_join(thread, 0);
+    }
+"""
+
+OBJECT_JOB = """
+    #include <libpmem.h>
+    #include "libpmemobj++/persist.h"
+    #include "mapped_file.h"
+    int main(int argc, char** argv) {
+        long* pool = map_file(argv[1], 4096);
+        pool[8] = 7;
+        pool[0] = 1;
+        persist(pool);
+        return 0;
+    }
+"""
 
 GO_JOB = """
     package main
@@ -65,6 +96,11 @@ class Programs(InstructionRun):
             else pmem_msync((void*)pool, 8);""", "-l:libpmem.a", "-lndctl", "-ldaxctl")
         self.judge()
 
+    def test_a_static_library_without_source_lines_is_followed_by_the_line_of_the_program(self):
+        self.build("", """pmem_memcpy_nodrain((void*)&pool[8], &(long){7}, 8);
+            pool[0] = 1; pmem_persist((void*)pool, 8);""", "-l:libpmem.a", "-lndctl", "-ldaxctl")
+        self.assertRegex(self.job(VIOLATION, "any"), r"lost set: .*, called in main at job.c:10\n")
+
     def test_a_shared_libpmem_takes_no_other_memory_for_persistent(self):
         self.build("", FLUSHED_JOB + "return pmem_is_pmem(&argc, sizeof argc);")
         self.job(OK, "right")
@@ -79,13 +115,61 @@ class Programs(InstructionRun):
         self.judge()
 
     def test_a_mapping_that_cannot_be_seen_gives_no_verdict(self):
-        self.build(OWN_MMAP % """long result = SYS_mmap;
-            register long r10 __asm__("r10") = flags, r8 __asm__("r8") = file;
-            register long r9 __asm__("r9") = offset;
-            __asm__ volatile("syscall" : "+a"(result) : "D"(at), "S"(n), "d"((long)prot), "r"(r10),
-                             "r"(r8), "r"(r9) : "rcx", "r11", "memory");
-            return (void*)result;""", FLUSHED_JOB)
+        self.build(OWN_MMAP % BY_INSTRUCTION, FLUSHED_JOB)
         self.assertIn("bypasses the C library", self.job(NO_VERDICT, "faulty"))
+        self.build((OWN_MMAP % BY_INSTRUCTION).replace("mmap(", "own_mmap("), """
+            munmap((void*)pool, 4096);
+            pool = own_mmap(0, 4096, PROT_READ | PROT_WRITE, MAP_SHARED, open(argv[1], O_RDWR), 0);
+        """ + FLUSHED_JOB)
+        self.assertIn("bypasses the C library", self.job(NO_VERDICT, "faulty"))
+
+    def test_such_a_mapping_with_only_non_temporal_stores_is_named_as_a_limit(self):
+        self.build(OWN_MMAP % BY_INSTRUCTION, """
+            __asm__ volatile("movnti %1, %0" : "=m"(pool[8]) : "r"(7L));
+            msync((void*)pool, 4096, MS_SYNC);""")
+        self.assertIn("limit: the file was mapped by a system call", self.job(OK, "right"))
+
+    def test_the_start_and_the_end_of_a_thread_are_fences(self):
+        threads = """
+            #include <pthread.h>
+            static void* flush(void* job) {
+                *(volatile long*)job = 7;
+                __asm__ volatile("clwb %0" : "+m"(*(long*)job));
+                return 0;
+            }
+            static void* count(void* at) { *(volatile long*)at = 1; PERSIST(*(long*)at); return 0; }
+        """
+        for steps in ("flush(job); pthread_create(&one, 0, count, at); pthread_join(one, 0);",
+                      "pthread_create(&one, 0, flush, job); pthread_join(one, 0); count(at);"):
+            self.build(threads, "pthread_t one; void *at = (void*)pool, *job = at + 64;"
+                       f"if (is_right) {{ {steps} }} else flush(job), count(at);")
+            self.judge()
+
+    def test_a_library_whose_constructor_waits_for_a_thread(self):
+        (self.top / "plugin.c").write_text(PLUGIN)
+        self.compile(BUILDS[1], "plugin.c", "plugin.so", "-shared", "-fPIC", "-Wl,-z,now")
+        self.build("#include <dlfcn.h>",
+                   'require(dlopen("./plugin.so", RTLD_NOW) != 0, "dlopen");' + FLUSHED_JOB)
+        self.job(OK, "right", "--workload-seconds", "30")
+
+    def test_a_call_in_the_header_of_a_library_names_the_line_of_the_program(self):
+        (self.top / "libpmemobj++").mkdir()
+        (self.top / "libpmemobj++/persist.h").write_text(
+            "static inline void persist(long* at) { pmem_persist(at, 8); __asm__(\"\"); }")
+        (self.top / "job.c").write_text(textwrap.dedent(OBJECT_JOB))
+        for build in BUILDS[:2]:
+            self.compile(build, self.top / "job.c", "job", "-lpmem")
+            self.assertIn("at persist.h:1, called in main at job.c:9", self.job(VIOLATION, "any"))
+
+    def test_what_follows_an_exit_without_handlers_is_not_acknowledged_before_it(self):
+        self.build("", """pool[8] = 7; pmem_persist((void*)&pool[8], 8); _exit(0);""")
+        self.crash(OK, "sh -c './job FILE right; printf 1 | dd of=FILE conv=notrunc,fsync; echo'",
+                   CHECK, "--fixes", "0")
+
+    def test_a_daemon_that_goes_on_with_the_file_does_not_pass(self):
+        self.build("", """pmem_persist((void*)pool, 8); require(daemon(1, 1) == 0, "daemon");
+            pool[8] = 7; pool[0] = 1; pmem_persist((void*)pool, 8);""")
+        self.assertIn("flush from one process only", self.job(IO, "faulty"))
 
     def test_the_stores_and_output_before_an_exit_without_handlers_are_tested(self):
         self.build("", """pool[8] = 7; pmem_persist((void*)&pool[8], 8);
@@ -146,9 +230,16 @@ class Unharmed(InstructionRun):
                 self.program(name)
 
     def test_threads_with_all_signals_blocked(self):
-        for way in "by_attribute", "by_system_call", "in_poll", "in_timer":
+        for way in "by_attribute", "by_system_call", "in_poll", "in_epoll", "in_timer":
             with self.subTest(way):
                 self.assertNotIn("limit:", self.program("blocked_" + way))
+
+    def test_a_fortified_poll(self):
+        self.compile(BUILDS[1], HERE / "unharmed.c", "fortified", "-lpmem", "-D_FORTIFY_SOURCE=2")
+        self.crash(OK, "./fortified blocked_in_poll FILE", "cat", "--images", "1")
+
+    def test_a_mask_at_an_address_that_the_kernel_refuses(self):
+        self.program("refused_mask")
 
     def test_a_mask_that_cannot_be_changed_is_named(self):
         for options in (), ("--printed-only",):

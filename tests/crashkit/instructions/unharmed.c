@@ -2,12 +2,14 @@
 //
 //   unharmed PROGRAM FILE
 #define _GNU_SOURCE  // NOLINT
+#include <errno.h>
 #include <libpmem.h>
 #include <poll.h>
 #include <pthread.h>
 #include <semaphore.h>
 #include <signal.h>
 #include <string.h>
+#include <sys/epoll.h>
 #include <sys/syscall.h>
 #include <sys/time.h>
 #include <time.h>
@@ -75,7 +77,25 @@ static void blocked_in_poll(void) {
     sigprocmask(SIG_BLOCK, &all_signals, NULL);
     raise(SIGALRM);
     sigdelset(&all_signals, SIGALRM);
-    require(ppoll(NULL, 0, NULL, &all_signals) < 0 && beats == 1, "ppoll");
+    struct pollfd file = {.fd = -1};
+    const volatile nfds_t count = 1;  // A fortified build checks it at run time.
+    require(ppoll(&file, count, NULL, &all_signals) < 0 && beats == 1, "ppoll");
+}
+
+static void blocked_in_epoll(void) {
+    struct epoll_event event;
+    require(signal(SIGALRM, beat) != SIG_ERR, "signal");
+    sigprocmask(SIG_BLOCK, &all_signals, NULL);
+    raise(SIGALRM);
+    sigdelset(&all_signals, SIGALRM);
+    require(epoll_pwait2(epoll_create1(0), &event, 1, NULL, &all_signals) < 0 && beats == 1,
+            "epoll_pwait2");
+}
+
+// Abseil finds out in this way whether an address is readable.
+static void refused_mask(void) {
+    require(syscall(SYS_rt_sigprocmask, ~0, 8, NULL, 8) < 0, "syscall");
+    errno = 0;
 }
 
 static void beat_and_post(union sigval semaphore) {
@@ -136,7 +156,8 @@ static const struct {
 } kPrograms[] = {
     PROGRAM(flush_within_malloc), PROGRAM(libpmem_within_malloc), PROGRAM(blocked_by_attribute),
     PROGRAM(blocked_by_system_call), PROGRAM(blocked_in_poll), PROGRAM(blocked_in_timer),
-    PROGRAM(blocked_by_context), PROGRAM(fxsave), PROGRAM(xsave), PROGRAM(control_words)};
+    PROGRAM(blocked_by_context), PROGRAM(fxsave), PROGRAM(xsave), PROGRAM(control_words),
+    PROGRAM(blocked_in_epoll), PROGRAM(refused_mask)};
 // clang-format on
 
 int main(int argc, char** argv) {

@@ -15,6 +15,13 @@ bool is_subsequence(std::string_view part, std::string_view whole) {
     return part.empty();
 }
 
+// A process that becomes a daemon also calls _exit, but its child goes on with the file.
+std::string take_missing_end(const Notes& notes, const NoteList& list) {
+    std::string end = notes.take(kEndNote);
+    if (list.has(Note::Kind::child) || list.has(Note::Kind::unseen)) end.clear();
+    return end;
+}
+
 }  // namespace
 
 // The tracer misses output that takes no system call of the workload, as with io_uring. The
@@ -22,7 +29,7 @@ bool is_subsequence(std::string_view part, std::string_view whole) {
 MappedRecording::MappedRecording(const Notes& notes)
     : notes_(notes),
       path_(notes.path_of(kRecordingNote)),
-      missing_end_(notes.take(kEndNote)),
+      missing_end_(take_missing_end(notes, notes_)),
       observations_(decode_observations(notes.take(kObservationsNote))) {
     ::unlink(notes.path_of(kNoteFile).c_str());  // The environment may have secrets.
     summarise();

@@ -1,6 +1,7 @@
 #include "crashkit/command/mapped/place_names.hpp"
 
 #include "crashkit/mapped/record/code_place.hpp"
+#include "crashkit/mapped/record/events.hpp"
 #include "crashkit/search/source_line.hpp"
 
 namespace cinnabar::crash::command {
@@ -21,16 +22,27 @@ std::string PlaceNames::readable(const std::string& text) {
 std::string PlaceNames::name_of(const InstructionPlace& place) {
     std::string name;
     uint64_t functions = 0;
+    bool has_line = false;
     for (const InstructionPlace::Frame& frame : place.frames) {
         if (functions >= place.functions || (functions > 0 && frame.path.empty())) break;
         for (const std::string& line : lines_of(frame)) {
+            has_line |= !line.empty();
             if (++functions == 1)
                 name = frame.name + line;
             else if (functions <= place.functions)
                 name += ", from " + (line.starts_with(" in ") ? line.substr(4) : frame.name + line);
         }
     }
-    return place.what + " by " + (functions == 0 ? place.frames.at(0).name : name);
+    if (functions == 0) return place.what + " by " + place.frames.at(0).name;
+    return place.what + " by " + name + (has_line ? "" : own_caller_of(place));
+}
+
+// A library that is linked statically may have no source lines.
+std::string PlaceNames::own_caller_of(const InstructionPlace& place) {
+    for (const InstructionPlace::Frame& frame : place.frames)
+        for (const std::string& line : lines_of(frame))
+            if (!line.empty()) return std::string(kOwnCaller) + line;
+    return "";
 }
 
 const std::vector<std::string>& PlaceNames::lines_of(const InstructionPlace::Frame& frame) {

@@ -16,6 +16,7 @@ class PlaceNames {
 
   private:
     std::string name_of(const InstructionPlace& place);
+    std::string own_caller_of(const InstructionPlace& place);
     const std::vector<std::string>& lines_of(const InstructionPlace::Frame& frame);
 
     std::map<std::pair<std::string, uint64_t>, std::vector<std::string>> lines_;

@@ -456,6 +456,9 @@ void add_remarks(const RunRequest& request, const MappedRecording& recording,
     if (const auto untested = untested_mapped_files(recording.notes()))
         report.remarks.push_back(*untested);
     if (!report.clean() || !report.workload_end.empty()) return;
+    remark_if(recording.notes().has(Note::Kind::late_mapping),
+              "limit: the file was mapped by a system call that bypasses the C library, so "
+              "non-temporal stores before the first call of libpmem or msync were not traced");
     remark_if(
         std::ranges::count(observed, Observation::Kind::hidden_reply, &Observation::kind) != 0,
         kHiddenReplyRemark);

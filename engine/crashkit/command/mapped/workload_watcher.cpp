@@ -211,9 +211,14 @@ class WorkloadWatcher final : public Observer, private RecordedCalls {
     // What another program does to the file after an exec is not recorded.
     void note_end_of_writer(const FileCall& call) {
         const bool is_exec = call.is("execve") || call.is("execveat");
-        if ((call.verb == Verb::exit || is_exec) && writer_end_ == WriterEnd::none &&
-            ancestry_of(call.thread).process == writer_)
-            writer_end_ = is_exec ? WriterEnd::exec : WriterEnd::exit;
+        if ((call.verb != Verb::exit && !is_exec) || writer_end_ != WriterEnd::none ||
+            ancestry_of(call.thread).process != writer_)
+            return;
+        writer_end_ = is_exec ? WriterEnd::exec : WriterEnd::exit;
+        // Whatever happens from now on is dated after the end, which is added only later.
+        constexpr uint64_t kAfterAllEvents = INT64_MAX;
+        if (!is_exec && RecordingHeader::of(recording_).has_ended == 0)
+            step_to(kAfterAllEvents, false);
     }
 
     void give_up_if_untraceable(pid_t thread) {
@@ -248,14 +253,15 @@ class WorkloadWatcher final : public Observer, private RecordedCalls {
         const auto header = RecordingHeader::of(recording_);
         if (header.events > 0 && events_at_step_.size() == 1)
             tested_ = os::File::open_quietly(NoteList(notes_).last(Note::Kind::path));
-        const auto step_to = [this](uint64_t events, bool is_sync) {
-            if (events <= events_at_step_.back()) return;
-            if (is_sync) syncs_.insert(count());
-            events_at_step_.push_back(events);
-            replies_.note_recorded(writer_);
-        };
         step_to(header.until_durable, true);
         step_to(header.events, false);
+    }
+
+    void step_to(uint64_t events, bool is_sync) {
+        if (events <= events_at_step_.back()) return;
+        if (is_sync) syncs_.insert(count());
+        events_at_step_.push_back(events);
+        replies_.note_recorded(writer_);
     }
 
     const Notes notes_;

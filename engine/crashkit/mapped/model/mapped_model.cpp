@@ -146,7 +146,8 @@ void MappedModel::apply_store(const Event& event, Site place) {
     std::vector<Part> parts = parts_of(event);
     for (const uint64_t word : event.unadded_words) unadded_.emplace(word, write_starts_.size());
     write_starts_.push_back(medium_.next_sequence());
-    lines_stored_ = crc32c(lines_stored_, event.text.data(), event.text.size());
+    const std::string_view name = without_own_caller(event.text);
+    lines_stored_ = crc32c(lines_stored_, name.data(), name.size());
     values_stored_ = crc32c(values_stored_, event.bytes.data(), event.bytes.size());
     for (const Range& range : event.ranges) {
         for (uint64_t line = range.offset / kLineBytes;
@@ -219,7 +220,8 @@ void MappedModel::note(Trace::Kind kind, const std::vector<Range>& ranges, Site 
     const std::string& text = text_of(place);
     std::vector<uint64_t> lines;
     shape_ = crc32c(shape_, &kind, sizeof kind);
-    shape_ = crc32c(shape_, text.data(), text.size());
+    const std::string_view name = without_own_caller(text);
+    shape_ = crc32c(shape_, name.data(), name.size());
     for (const Range& range : ranges) {
         shape_ = crc32c(shape_, &range, sizeof range);
         if (trace_) add_lines_with_data(memory_.view().pages(), range, lines);

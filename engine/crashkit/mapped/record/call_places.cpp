@@ -14,10 +14,11 @@ namespace cinnabar::crash {
 
 namespace {
 
-std::vector<CodePlace> callers_in(std::vector<void*>::const_iterator frame,
-                                  std::vector<void*>::const_iterator end) {
-    std::vector<CodePlace> callers;
-    for (; frame != end; ++frame) {
+void add_callers(std::vector<void*>::const_iterator frame, std::vector<void*>::const_iterator end,
+                 CallPlace& place) {
+    constexpr size_t kFurtherMax = 6;
+    bool has_left_libraries = false;
+    for (; frame != end && place.further.size() < kFurtherMax; ++frame) {
         CodePlace one = code_place(*frame);
         if (one.object.starts_with("libcinnabar_crash_preload")) continue;  // a wrapper
         const bool is_library = one.object.starts_with("libpmem");
@@ -26,10 +27,12 @@ std::vector<CodePlace> callers_in(std::vector<void*>::const_iterator frame,
         if (!one.path.starts_with('/') || one.path.starts_with("/proc/"))
             for (const ProcessMapping& mapping : mappings_in(address - 1, address))
                 one.path = mapping.path;
-        if (callers.empty() || !is_library) callers.push_back(std::move(one));
-        if (!is_library) break;
+        if (has_left_libraries)
+            place.further.push_back(std::move(one));
+        else if (place.callers.empty() || !is_library)
+            place.callers.push_back(std::move(one));
+        has_left_libraries |= !is_library;
     }
-    return callers;
 }
 
 // Its functions that only flush or copy for the program end in a tail call if they are optimised.
@@ -64,7 +67,8 @@ const CallPlaces::Place& CallPlaces::of(const Call& call) {
     const auto [known, is_new] = by_stack_.try_emplace(frames);
     if (!is_new) return known->second;
     const auto caller = std::ranges::find(frames, call.from);
-    const CallPlace place{call.function, callers_in(caller, frames.end()), by_stack_.size()};
+    CallPlace place{call.function, {}, by_stack_.size()};
+    add_callers(caller, frames.end(), place);
     return known->second = {
                is_packed_ ? std::string(CallPlace::kMarker) + packed(place) : place.text(),
                is_of_libpmemobj({caller, frames.end()})};

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <cstdio>
 
+#include "crashkit/mapped/record/events.hpp"
 #include "crashkit/search/source_line.hpp"
 
 namespace cinnabar::crash {
@@ -25,6 +26,10 @@ std::string CodePlace::source() const {
     return object.empty() ? "" : source_line(path, address);
 }
 
+std::string CodePlace::own_source() const {
+    return object.empty() ? "" : own_source_line(path, address);
+}
+
 std::string CodePlace::text() const {
     return object.empty() ? offset : object + "+" + offset + source();
 }
@@ -37,7 +42,13 @@ std::string CallPlace::text() const {
                     ? one.text()
                     : one.object + " (" + one.function + ")";
     }
-    return text;
+    if (callers.empty()) return text;
+    const std::string last = callers.back().source();
+    std::string own = callers.back().own_source();
+    if (own == last) return text;
+    for (auto next = further.begin(); own.empty() && next != further.end(); ++next)
+        own = next->own_source();
+    return own.empty() ? text : text.append(kOwnCaller).append(own);
 }
 
 CodePlace code_place(const void* behind) {

@@ -16,7 +16,8 @@ struct CodePlace {
     std::string path;      // of the object
     uint64_t address = 0;  // as linked
 
-    std::string source() const;  // " in append at list.c:41", or empty
+    std::string source() const;      // " in append at list.c:41", or empty
+    std::string own_source() const;  // The same for the program's line that it was inlined into.
     std::string text() const;
 };
 
@@ -29,6 +30,9 @@ struct CallPlace {
     // The caller. If that is a library of PMDK, the first caller outside of those follows.
     std::vector<CodePlace> callers;
     uint64_t stack = 0;  // It numbers the whole call stack, and is no part of the text.
+    // These follow the callers. The text names one of them if the last caller is in the header of a
+    // library, such as libpmemobj++.
+    std::vector<CodePlace> further = {};
 
     std::string text() const;
 };
@@ -37,7 +41,7 @@ void each_field(CodePlace& value, auto& each) {
     each(value.object, value.offset, value.function, value.path, value.address);
 }
 void each_field(CallPlace& value, auto& each) {
-    each(value.function, value.callers, value.stack);
+    each(value.function, value.callers, value.stack, value.further);
 }
 
 // `behind` is where the call returns to.

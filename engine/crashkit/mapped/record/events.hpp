@@ -6,12 +6,20 @@
 #include <functional>
 #include <istream>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "cinnabar/result.hpp"
 #include "cinnabar/types.hpp"
 
 namespace cinnabar::crash {
+
+// The name of a place in a library may end with this and a line of the program. The checksums of
+// replay tokens leave that end out, so that those of release 0.5.0 are valid.
+inline constexpr std::string_view kOwnCaller = ", called";
+inline std::string_view without_own_caller(std::string_view text) {
+    return text.substr(0, text.find(kOwnCaller));
+}
 
 struct Event {
     // The comments give the meaning of `number`, and of `text` where that is not a call's place.

@@ -40,6 +40,7 @@ struct Note {
         guarded,         // Stores were traced.
         unseen,          // Why flushes or stores may be missing from the recording.
         unseen_mapping,  // A program with flushes has mapped the file by its own system call.
+        late_mapping,    // So has one whose only such instructions are non-temporal stores.
         failed_call,     // A system call has failed with EFAULT while stores were traced.
         transactions,    // The program has hardware transactions.
         early_stores,    // There were too many stores before its first flush to trace them all.

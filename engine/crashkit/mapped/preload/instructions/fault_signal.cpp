@@ -170,10 +170,18 @@ int pthread_attr_setsigmask_np(pthread_attr_t* attributes, const sigset_t* mask)
     return NEXT_FUNCTION(pthread_attr_setsigmask_np)(attributes, without_faults(mask, copy));
 }
 
-// A handler that interrupts one of the next three runs with its mask.
+// A handler that interrupts one of the next five runs with its mask.
 int ppoll(pollfd* files, nfds_t count, const timespec* timeout, const sigset_t* mask) {
     sigset_t copy = {};
     return NEXT_FUNCTION(ppoll)(files, count, timeout, without_faults(mask, copy));
+}
+
+// It is ppoll() in a fortified program.
+// NOLINTNEXTLINE(bugprone-reserved-identifier,readability-identifier-naming)
+int __ppoll_chk(pollfd* files, nfds_t count, const timespec* timeout, const sigset_t* mask,
+                size_t bytes) {
+    sigset_t copy = {};
+    return NEXT_FUNCTION(__ppoll_chk)(files, count, timeout, without_faults(mask, copy), bytes);
 }
 
 int pselect(int count, fd_set* readable, fd_set* writable, fd_set* exceptional,
@@ -186,6 +194,12 @@ int pselect(int count, fd_set* readable, fd_set* writable, fd_set* exceptional,
 int epoll_pwait(int poller, epoll_event* events, int count, int timeout, const sigset_t* mask) {
     sigset_t copy = {};
     return NEXT_FUNCTION(epoll_pwait)(poller, events, count, timeout, without_faults(mask, copy));
+}
+
+int epoll_pwait2(int poller, epoll_event* events, int count, const timespec* timeout,
+                 const sigset_t* mask) {
+    sigset_t copy = {};
+    return NEXT_FUNCTION(epoll_pwait2)(poller, events, count, timeout, without_faults(mask, copy));
 }
 
 int timer_create(clockid_t clock, sigevent* event, timer_t* timer) noexcept {

@@ -1,5 +1,6 @@
 #include "crashkit/mapped/preload/instructions/instruction_tracer.hpp"
 
+#include <sys/mman.h>
 #include <sys/single_threaded.h>
 
 #include <cerrno>
@@ -31,6 +32,10 @@ InstructionTracer::InstructionTracer(Notes notes)
     the_tracer = this;
     set_fault_handler([](const siginfo_t& signal, ucontext_t& context) {
         return the_tracer->on_fault(signal, context);
+    });
+    // The C library executes locked instructions when a thread ends.
+    ::pthread_key_create(&end_of_thread_, [](void*) {
+        if (InstructionTracer* tracer = for_workload()) tracer->fence("the end of a thread");
     });
 }
 
@@ -130,8 +135,9 @@ void InstructionTracer::before_call(const Call& call, const std::string& place) 
     is_on_disk_ = is_on_disk_.value_or(true) && call.is_sync();
     const bool has_missed_mapping = !is_file_mapped_.exchange(true);
     breakpoints_.scan_new_objects();
-    if (has_missed_mapping && breakpoints_.has_cached_flushes())
-        notes_.add({Note::Kind::unseen_mapping});
+    if (has_missed_mapping && breakpoints_.has_flushes())
+        notes_.add({breakpoints_.has_cached_flushes() ? Note::Kind::unseen_mapping
+                                                      : Note::Kind::late_mapping});
     if (is_on_disk_ != true) doubt(breakpoints_.doubt());
     if (!held_.empty()) has_call_dropped_stores_ = true;
     held_.clear();
@@ -161,6 +167,7 @@ void InstructionTracer::after_write(int file, const char* function) {
 
 void InstructionTracer::after_call() {
     if (!Recorder::awaits_fence()) return;
+    ::pthread_setspecific(end_of_thread_, this);
     breakpoints_.enable(Effect::fence);
     if (recorder_ != nullptr) breakpoints_.enable(Effect::locked);
 }
@@ -277,9 +284,21 @@ void InstructionTracer::on_breakpoint(const Instruction& instruction, mcontext_t
     instruction.skip(context);
 }
 
+// Programs flush other memory too. Asking the kernel is slow, so that is done once for each 2 MiB.
+void InstructionTracer::look_for_unseen_mapping(AddressRange flushed) {
+    constexpr uintptr_t kRegionBytes = uintptr_t{2} << 20;
+    const Foreign* const foreign = Foreign::watched();
+    if (foreign == nullptr || !is_guarding_ || foreign->has_given_up() ||
+        !flushed_regions_.insert(flushed.begin / kRegionBytes).second)
+        return;
+    if (const auto mapping = shared_mapping_of(flushed.pointer());
+        mapping && (mapping->protection & PROT_WRITE) != 0 && foreign->concerns(*mapping))
+        notes_.add({Note::Kind::unseen_mapping});
+}
+
 void InstructionTracer::flush(const Instruction& instruction, const mcontext_t& context) {
     const AddressRange target = instruction.target(context);
-    if (mappings_.find(target) == nullptr) return;
+    if (mappings_.find(target) == nullptr) return look_for_unseen_mapping(target);
     const std::string& place =
         places_.of(instruction.name(), instruction_address(context), kFunctionsOfFlush);
     const auto offset = record_all_from(target, place);

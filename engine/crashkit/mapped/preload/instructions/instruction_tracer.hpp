@@ -12,7 +12,10 @@
 // A process has one tracer, which is never destroyed.
 #pragma once
 
+#include <pthread.h>
+
 #include <csignal>
+#include <set>
 
 #include "crashkit/mapped/preload/instructions/breakpoints.hpp"
 #include "crashkit/mapped/preload/instructions/guarded_mappings.hpp"
@@ -62,6 +65,7 @@ class InstructionTracer final : public StoreTracer {
     void look_for_untraced_changes(const std::string& place);
     void doubt(const std::string& reason);
     void look_for_failed_call();
+    void look_for_unseen_mapping(AddressRange flushed);
 
     const Notes notes_;
     std::atomic<bool> is_file_mapped_ = false;
@@ -81,6 +85,8 @@ class InstructionTracer final : public StoreTracer {
     // Whether the program has only synced, in which case a flush that it may have means nothing.
     std::optional<bool> is_on_disk_;
     bool has_doubt_ = false;
+    std::set<uintptr_t> flushed_regions_;  // They lie outside of the guarded mappings.
+    pthread_key_t end_of_thread_ = 0;
 };
 
 }  // namespace cinnabar::crash::preload

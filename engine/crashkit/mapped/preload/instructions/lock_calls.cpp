@@ -53,6 +53,13 @@ void note_signal(const char* function, const void* condition) {
         note_fence(function);
 }
 
+// Once its function has run, a call only reads the flag.
+void note_once(const char* function, const void* flag) {
+    constexpr int kDone = 2;
+    if ((__atomic_load_n(static_cast<const int*>(flag), __ATOMIC_RELAXED) & kDone) == 0)
+        note_fence(function);
+}
+
 // For a call that only reads its lock if it fails. No other thread can rely on it before it
 // returns.
 int note_success(const char* function, int result) {
@@ -236,6 +243,35 @@ int sem_clockwait(sem_t* semaphore, clockid_t clock, const timespec* end) {
 
 int sem_trywait(sem_t* semaphore) noexcept {
     return note_success(__func__, NEXT_FUNCTION(sem_trywait)(semaphore));
+}
+
+int pthread_once(pthread_once_t* flag, void (*function)()) {
+    note_once(__func__, flag);
+    return NEXT_FUNCTION(pthread_once)(flag, function);
+}
+
+void call_once(once_flag* flag, void (*function)()) {
+    note_once(__func__, flag);
+    NEXT_FUNCTION(call_once)(flag, function);
+}
+
+int pthread_create(pthread_t* thread, const pthread_attr_t* attributes, void* (*body)(void*),
+                   void* argument) noexcept {
+    note_fence(__func__);
+    return NEXT_FUNCTION(pthread_create)(thread, attributes, body, argument);
+}
+
+int thrd_create(thrd_t* thread, thrd_start_t body, void* argument) {
+    note_fence(__func__);
+    return NEXT_FUNCTION(thrd_create)(thread, body, argument);
+}
+
+int pthread_join(pthread_t thread, void** result) {
+    return note_success(__func__, NEXT_FUNCTION(pthread_join)(thread, result));
+}
+
+int thrd_join(thrd_t thread, int* result) {
+    return note_success(__func__, NEXT_FUNCTION(thrd_join)(thread, result));
 }
 
 }  // extern "C"

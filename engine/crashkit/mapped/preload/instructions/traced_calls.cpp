@@ -111,7 +111,10 @@ long traced_system_call(long number, SystemCallArguments arguments) {
             return unmapping(at, std::max(length, static_cast<size_t>(arguments[2])), call);
         case SYS_mprotect: return changing_mappings(at, length, call);
         case SYS_rt_sigprocmask:
-            if (static_cast<int>(arguments[0]) == SIG_UNBLOCK || arguments[1] == 0) return call();
+            // Abseil tests whether an address is readable with an operation that is invalid.
+            if (const auto how = static_cast<int>(arguments[0]);
+                (how != SIG_BLOCK && how != SIG_SETMASK) || arguments[1] == 0)
+                return call();
             mask = cinnabar::crash::preload::kernel_mask_without_faults(
                 *reinterpret_cast<const uint64_t*>(arguments[1]));
             arguments[1] = reinterpret_cast<long>(&mask);
