@@ -28,7 +28,7 @@ WAIT = """
     }
 """
 
-# Children end more often than the wait would. With `threads`, another thread may take their signals.
+# Children end more often than the wait would. With `threads`, another thread may take the signals.
 BUSY_WAIT = """
     #include <errno.h>
     #include <pthread.h>
