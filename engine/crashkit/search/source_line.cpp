@@ -95,8 +95,12 @@ struct SourcePosition {
         const bool is_of_rust = whole.starts_with("/rustc/") || whole.starts_with("library/") ||
                                 whole.starts_with("/usr/src/rustc-");
         return !(is_of_rust && whole.ends_with(".rs")) && !whole.starts_with("/usr/include/") &&
-               !whole.ends_with("intrin.h") && whole.find("/include/c++/") == whole.npos &&
-               whole.find("/libpmemobj++/") == whole.npos;
+               !whole.ends_with("intrin.h") && whole.find("/include/c++/") == whole.npos;
+    }
+    // The names of instructions keep these lines, because replay tokens cover those names.
+    bool is_in_libpmemobj() const {
+        return path != nullptr &&
+               std::string_view(path).find("/libpmemobj++/") != std::string_view::npos;
     }
 };
 
@@ -154,7 +158,8 @@ std::optional<Dwarf_Die> unit_of(const std::string& object_path, uint64_t addres
     return std::nullopt;
 }
 
-std::vector<std::string> lines_of_program(Dwarf_Die& unit, uint64_t address) {
+std::vector<std::string> lines_of_program(Dwarf_Die& unit, uint64_t address,
+                                          bool keeps_libpmemobj) {
     std::vector<Dwarf_Die> functions;
     find_functions(unit, address, functions);
     SourcePosition position = position_of(unit, address);
@@ -162,7 +167,8 @@ std::vector<std::string> lines_of_program(Dwarf_Die& unit, uint64_t address) {
     std::vector<std::string> lines;
     for (Dwarf_Die& function : functions) {
         const char* name = LIBDW(dwarf_diename)(&function);
-        if (position.is_in_program(name)) lines.push_back(function_text(name) + position.text());
+        if (position.is_in_program(name) && (keeps_libpmemobj || !position.is_in_libpmemobj()))
+            lines.push_back(function_text(name) + position.text());
         position = position_of_call(unit, function);
     }
     return lines;
@@ -188,16 +194,16 @@ std::string own_source_line(const std::string& object_path, uint64_t address) {
     if (!unit) return "";
     const char* function = function_at(*unit, address);
     if (const SourcePosition position = position_of(*unit, address);
-        position.is_in_program(function))
+        position.is_in_program(function) && !position.is_in_libpmemobj())
         return function_text(function) + position.text();
-    const std::vector<std::string> lines = lines_of_program(*unit, address);
+    const std::vector<std::string> lines = lines_of_program(*unit, address, false);
     return lines.empty() ? "" : lines.front();
 }
 
 std::vector<std::string> inlined_source_lines(const std::string& object_path, uint64_t address) {
     const std::lock_guard locked(libdw_mutex);
     auto unit = unit_of(object_path, address);
-    return unit ? lines_of_program(*unit, address) : std::vector<std::string>{""};
+    return unit ? lines_of_program(*unit, address, true) : std::vector<std::string>{""};
 }
 
 }  // namespace cinnabar::crash

@@ -1,6 +1,8 @@
 #include "crashkit/trace/boot_id.hpp"
 
+#include <fcntl.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <array>
@@ -55,7 +57,29 @@ std::function<void()> NewBootId::redirect(const FileCall& call) {
                                           std::as_bytes(std::span(path.c_str(), path.size() + 1)));
     // The file also goes if the thread is killed, and its call never returns.
     const std::shared_ptr<void> remover(nullptr, [file](void*) { ::unlink(file.c_str()); });
+    watched_[call.thread] = {};
     return [restore, remover] { restore(); };
+}
+
+void NewBootId::before_call(pid_t thread, uint64_t number, std::span<const uint64_t, 6> arguments) {
+    const auto found = watched_.find(thread);
+    if (found == watched_.end()) return;
+    const bool is_fstat =
+        number == SYS_fstat || (number == SYS_newfstatat && (arguments[3] & AT_EMPTY_PATH) != 0);
+    if (is_fstat && found->second.descriptor == static_cast<int>(arguments[0]))
+        found->second.status_address = arguments[number == SYS_fstat ? 1 : 2];
+    else
+        watched_.erase(found);
+}
+
+void NewBootId::after_call(pid_t thread, std::optional<int64_t> result) {
+    const auto found = watched_.find(thread);
+    if (found == watched_.end()) return;
+    Watched& watched = found->second;
+    if (!watched.descriptor && result >= 0) return void(watched.descriptor = result);
+    if (const auto real = os::status_of(std::string(kBootIdPath)); real && result == 0)
+        write_memory(thread, watched.status_address, std::as_bytes(std::span(&*real, 1)));
+    watched_.erase(found);
 }
 
 }  // namespace cinnabar::crash

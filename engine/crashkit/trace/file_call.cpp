@@ -40,6 +40,7 @@ namespace {
 //   i  the descriptor from which data is forwarded
 //   o  the offset; O if it is a pointer to the offset
 //   l  the length
+//   t  a timeout in milliseconds; T if it is a pointer to one
 //   f  the flags; F if they are the first field of a structure; w for those of pwritev2
 struct Signature {
     const char* function;
@@ -157,10 +158,10 @@ constexpr auto kSignatures = std::to_array<Signature>({
     {"kill", Verb::signal, "of"},
     {"rt_sigqueueinfo", Verb::signal, "of"},
     {"pidfd_send_signal", Verb::signal, ".f"},
-    {"epoll_wait", Verb::sleep, ""},
-    {"epoll_pwait", Verb::sleep, ""},
-    {"epoll_pwait2", Verb::sleep, "", 441},
-    {"rt_sigtimedwait", Verb::sleep, ""},
+    {"epoll_wait", Verb::sleep, "...t"},
+    {"epoll_pwait", Verb::sleep, "...t"},
+    {"epoll_pwait2", Verb::sleep, "...T", 441},
+    {"rt_sigtimedwait", Verb::sleep, "..T"},
 });
 constexpr uint32_t kForeignTag = kSignatures.size();
 
@@ -180,14 +181,19 @@ std::vector<scmp_arg_cmp> conditions_of(const Signature& call) {
     if (call.function == std::string_view("lseek")) return {masked(2, UINT32_MAX, SEEK_END)};
     if (const std::string_view name = call.function; name == "fstat" || name == "pread64")
         return {{5, SCMP_CMP_NE, kUntracedMarker, 0}};
-    if (const std::string_view name = call.function; name == "epoll_wait" || name == "epoll_pwait")
-        return {{3, SCMP_CMP_NE, 0, 0}};
-    std::vector<scmp_arg_cmp> commands;
+    if (const size_t at = call.arguments.find('T'); at != std::string_view::npos)
+        return {{static_cast<unsigned>(at), SCMP_CMP_NE, 0, 0}};
+    std::vector<scmp_arg_cmp> choices;
+    // A positive int has one of its lower bits, and no sign.
+    constexpr uint64_t kSign = uint64_t{1} << 31;
+    if (const size_t at = call.arguments.find('t'); at != std::string_view::npos)
+        for (uint64_t bit = 1; bit < kSign; bit *= 2)
+            choices.push_back(masked(at, kSign | bit, bit));
     if (call.function == std::string_view("fcntl"))
         for (const int command :
              {F_GETLK, F_SETLK, F_SETLKW, F_OFD_GETLK, F_OFD_SETLK, F_OFD_SETLKW})
-            commands.push_back(masked(1, UINT32_MAX, static_cast<uint64_t>(command)));
-    return commands;
+            choices.push_back(masked(1, UINT32_MAX, static_cast<uint64_t>(command)));
+    return choices;
 }
 
 // Returns 0 or a negative error number.

@@ -39,7 +39,7 @@ struct FileCall {
         bind,        // to an address that is not a file
         set_up_ring,
         unmodelled,  // It can change files in a way that the tracer does not see.
-        sleep,       // It is traced only because a signal would end it (interrupted_waits.hpp).
+        sleep,       // A wait with a timeout, which a signal would end (interrupted_waits.hpp).
         // The rest changes no file, and is traced only in a workload.
         send,
         receive,

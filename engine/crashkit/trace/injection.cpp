@@ -20,6 +20,7 @@ namespace cinnabar::crash {
 namespace {
 
 constexpr uint64_t kCachePageBytes = 4096;
+constexpr size_t kWordBytes = sizeof(uint64_t);
 
 // A thread may be killed at any moment. Its end is then reported next.
 template <class T>
@@ -103,22 +104,25 @@ std::function<void()> replace_argument(pid_t thread, size_t index, uint64_t valu
 
 std::function<void()> replace_argument(pid_t thread, size_t index,
                                        std::span<const std::byte> bytes) {
-    constexpr size_t kWordBytes = sizeof(uint64_t);
     const uint64_t address =
         (end_of_used_stack(thread) - bytes.size()) / kWordBytes * kWordBytes - kWordBytes;
+    write_memory(thread, address, bytes);
+    return replace_argument(thread, index, address);
+}
+
+void write_memory(pid_t thread, uint64_t address, std::span<const std::byte> bytes) {
     for (size_t at = 0; at < bytes.size(); at += kWordBytes) {
         uint64_t word = 0;
         std::memcpy(&word, &bytes[at], std::min(kWordBytes, bytes.size() - at));
         ::ptrace(PTRACE_POKEDATA, thread, address + at, word);
     }
-    return replace_argument(thread, index, address);
 }
 
-std::optional<uint64_t> interrupted_call([[maybe_unused]] pid_t thread) {
+std::optional<InterruptedCall> interrupted_call([[maybe_unused]] pid_t thread) {
 #if defined(__x86_64__)
-    const user_regs_struct registers = registers_of(thread);
-    const bool is_in_call = static_cast<int64_t>(registers.orig_rax) >= 0;
-    if (is_in_call && static_cast<int64_t>(registers.rax) == -EINTR) return registers.orig_rax;
+    const user_regs_struct all = registers_of(thread);
+    if (static_cast<int64_t>(all.orig_rax) >= 0 && static_cast<int64_t>(all.rax) == -EINTR)
+        return InterruptedCall{all.orig_rax, {all.rdi, all.rsi, all.rdx, all.r10}};
 #endif
     return std::nullopt;
 }

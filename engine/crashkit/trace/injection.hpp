@@ -3,6 +3,7 @@
 
 #include <sys/types.h>
 
+#include <array>
 #include <cstdint>
 #include <functional>
 #include <optional>
@@ -21,10 +22,17 @@ std::function<void()> replace_argument(pid_t thread, size_t index, uint64_t valu
 std::function<void()> replace_argument(pid_t thread, size_t index,
                                        std::span<const std::byte> bytes);
 
-// These two are for a thread that has stopped at the end of a call, or before a signal. The first
-// returns the number of a call that has failed with EINTR, but only on x86-64. Both throw Error.
-std::optional<uint64_t> interrupted_call(pid_t thread);
+struct InterruptedCall {
+    uint64_t number = 0;
+    std::array<uint64_t, 4> arguments = {};
+};
+// These two are for a thread that has stopped before a signal. The first returns the call that has
+// failed with EINTR, but only on x86-64. Both throw Error.
+std::optional<InterruptedCall> interrupted_call(pid_t thread);
 void restart_call_unless_handled(pid_t thread);
+
+// It writes whole words, and ignores a failure.
+void write_memory(pid_t thread, uint64_t address, std::span<const std::byte> bytes);
 
 // Lets a write run. The result must be called when it returns, and makes it return this error with
 // the file position unchanged. It throws Error.

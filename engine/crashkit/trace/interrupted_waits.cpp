@@ -1,5 +1,7 @@
 #include "crashkit/trace/interrupted_waits.hpp"
 
+#include <sys/syscall.h>
+
 #include <algorithm>
 #include <ctime>
 #include <optional>
@@ -15,79 +17,75 @@ using std::chrono::milliseconds;
 using std::chrono::nanoseconds;
 using std::chrono::seconds;
 
-bool takes_milliseconds(const FileCall& call) {
-    return call.is("epoll_wait") || call.is("epoll_pwait");
-}
+// The argument of a sleep that has its timeout: a number of milliseconds, or the address of a time.
+struct TimeoutArgument {
+    size_t index = 0;
+    bool is_address = false;
 
-size_t place_of_timeout(const FileCall& call) {
-    return call.is("rt_sigtimedwait") ? 2 : 3;
-}
-
-// A timeout of more than a year counts as none.
-std::optional<nanoseconds> timeout_of(const FileCall& call, uint64_t argument) {
-    constexpr time_t kSecondsMax = time_t{365} * 24 * 3600;
-    if (takes_milliseconds(call)) {
-        const milliseconds time(static_cast<int>(argument));
-        return time.count() < 0 ? std::nullopt : std::optional<nanoseconds>(time);
+    // A timeout of more than a year counts as none.
+    std::optional<nanoseconds> read(pid_t thread, std::span<const uint64_t> arguments) const {
+        constexpr time_t kSecondsMax = time_t{365} * 24 * 3600;
+        if (!is_address) {
+            const milliseconds time(static_cast<int>(arguments[index]));
+            return time.count() <= 0 ? std::nullopt : std::optional<nanoseconds>(time);
+        }
+        timespec time = {};
+        if (!read_memory(thread, arguments[index], &time, sizeof time) || time.tv_sec < 0 ||
+            time.tv_sec > kSecondsMax)
+            return std::nullopt;
+        return seconds(time.tv_sec) + nanoseconds(static_cast<uint32_t>(time.tv_nsec));
     }
-    timespec time = {};
-    if (!read_memory(call.thread, argument, &time, sizeof time) || time.tv_sec < 0 ||
-        time.tv_sec > kSecondsMax)
-        return std::nullopt;
-    return seconds(time.tv_sec) + nanoseconds(static_cast<uint32_t>(time.tv_nsec));
-}
 
-std::function<void()> replace_timeout(const FileCall& call, nanoseconds time) {
-    if (takes_milliseconds(call))
-        return replace_argument(
-            call.thread, place_of_timeout(call),
-            static_cast<uint64_t>(std::chrono::ceil<milliseconds>(time).count()));
-    const timespec exact = {time / seconds(1), (time % seconds(1)).count()};
-    return replace_argument(call.thread, place_of_timeout(call),
-                            std::as_bytes(std::span(&exact, 1)));
+    std::function<void()> replace(pid_t thread, nanoseconds time) const {
+        const timespec exact = {time / seconds(1), (time % seconds(1)).count()};
+        const auto rounded = static_cast<uint64_t>(std::chrono::ceil<milliseconds>(time).count());
+        return is_address ? replace_argument(thread, index, std::as_bytes(std::span(&exact, 1)))
+                          : replace_argument(thread, index, rounded);
+    }
+};
+
+std::optional<TimeoutArgument> timeout_argument_of([[maybe_unused]] uint64_t number) {
+#if defined(__x86_64__)
+    constexpr uint64_t kEpollPwait2 = 441;
+    if (number == SYS_epoll_wait || number == SYS_epoll_pwait) return TimeoutArgument{3, false};
+    if (number == kEpollPwait2) return TimeoutArgument{3, true};
+    if (number == SYS_rt_sigtimedwait) return TimeoutArgument{2, true};
+#endif
+    return std::nullopt;
 }
 
 }  // namespace
 
-void InterruptedWaits::before_call(pid_t thread, uint64_t system_call) {
+std::function<void()> InterruptedWaits::before_call(pid_t thread, uint64_t number,
+                                                    std::span<const uint64_t, 6> arguments) {
     const auto earlier = restarted_.find(thread);
-    if (earlier != restarted_.end() && earlier->second != system_call) restarted_.erase(earlier);
-}
-
-std::function<void()> InterruptedWaits::before_sleep(const FileCall& call,
-                                                     std::span<const uint64_t, 6> arguments) {
-    const pid_t thread = call.thread;
-    const auto continued = deadlines_.extract(thread);
-    Clock::time_point deadline = Clock::time_point::max();
-    std::function<void()> restore;
-    if (const auto timeout = timeout_of(call, arguments[place_of_timeout(call)])) {
-        const Clock::time_point now = Clock::now();
-        deadline = now + *timeout;
-        if (continued) {
-            deadline = std::clamp(continued.mapped(), now, deadline);
-            restore = replace_timeout(call, deadline - now);
-        }
-    }
-    // Another thread may take the signal, so this one need not stop for it.
-    return [=, this] {
-        if (restore) restore();
-        if (!interrupted_call(thread)) return;
-        restart_call_unless_handled(thread);
-        deadlines_[thread] = deadline;
-    };
+    if (earlier != restarted_.end() && earlier->second != number) restarted_.erase(earlier);
+    const bool continues = continuing_.erase(thread) != 0;
+    const auto argument = timeout_argument_of(number);
+    const auto timeout = argument ? argument->read(thread, arguments) : std::nullopt;
+    if (!argument || !timeout) return {};
+    const Clock::time_point now = Clock::now();
+    if (continues) return argument->replace(thread, std::max(deadlines_[thread], now) - now);
+    deadlines_[thread] = now + *timeout;
+    return {};
 }
 
 void InterruptedWaits::before_signal(pid_t thread, int signal) {
-    if (deadlines_.contains(thread)) {
-        if (has_handler(thread, signal)) deadlines_.erase(thread);
-    } else if (const auto call = interrupted_call(thread); call && restarted_.erase(thread) == 0) {
-        restart_call_unless_handled(thread);
-        restarted_[thread] = *call;
+    const auto call = interrupted_call(thread);
+    if (!call && !continuing_.contains(thread)) return;
+    if (has_handler(thread, signal)) return void(continuing_.erase(thread));
+    if (!call) return;
+    if (const auto argument = timeout_argument_of(call->number)) {
+        if (argument->read(thread, call->arguments)) continuing_.insert(thread);
+    } else if (!restarted_.emplace(thread, call->number).second) {
+        return void(restarted_.erase(thread));
     }
+    restart_call_unless_handled(thread);
 }
 
 void InterruptedWaits::thread_ended(pid_t thread) {
     deadlines_.erase(thread);
+    continuing_.erase(thread);
     restarted_.erase(thread);
 }
 

@@ -196,17 +196,21 @@ class Session {
     }
 
     void go_on(pid_t thread, long signal = 0) const {
-        resume(thread, observer_.watches_all_calls(thread) ? PTRACE_SYSCALL : PTRACE_CONT, signal);
+        const bool is_watched = observer_.watches_all_calls(thread) || boot_id_.watches(thread);
+        resume(thread, is_watched ? PTRACE_SYSCALL : PTRACE_CONT, signal);
     }
 
     void handle_stop(pid_t thread, int signal, int event) {
         if (event == PTRACE_EVENT_SECCOMP) return waiting_.push_back(thread);
         if (signal == (SIGTRAP | 0x80)) {
             const auto call = call_of(thread);
-            if (call && call->op == PTRACE_SYSCALL_INFO_ENTRY)
-                observer_.before_any_call(thread, call->entry.nr);
-            else
+            if (!call || call->op != PTRACE_SYSCALL_INFO_ENTRY) {
                 leave(thread, call ? std::optional(call->exit.rval) : std::nullopt);
+                return go_on(thread);
+            }
+            boot_id_.before_call(thread, call->entry.nr, call->entry.args);
+            if (observer_.watches_all_calls(thread))
+                observer_.before_any_call(thread, call->entry.nr);
             return go_on(thread);
         }
         if (event == PTRACE_EVENT_STOP && signal != SIGTRAP) return resume(thread, PTRACE_LISTEN);
@@ -232,12 +236,10 @@ class Session {
         const auto info = call_of(thread);
         if (!info) return;
         auto call = decode(thread, info->seccomp.ret_data, info->seccomp.args, job_.watched);
-        waits_.before_call(thread, info->seccomp.nr);
         if (!call) return go_on(thread);
-        if (call->verb == Verb::sleep) {
-            auto at_return = waits_.before_sleep(*call, info->seccomp.args);
-            return follow({std::move(*call), std::move(at_return), 0, Purpose::changed}, false);
-        }
+        if (auto restore = waits_.before_call(thread, info->seccomp.nr, info->seccomp.args))
+            return follow({std::move(*call), std::move(restore), 0, Purpose::changed}, false);
+        if (call->verb == Verb::sleep) return go_on(thread);
         deaths_.before_call(*call, info->seccomp.args);
         read_output();
         if ((call->verb == Verb::write || call->verb == Verb::send) &&
@@ -282,6 +284,7 @@ class Session {
 
     void leave(pid_t thread, std::optional<int64_t> result) {
         if (alone_ == thread) alone_ = 0;
+        boot_id_.after_call(thread, result);
         const auto entry = followed_.extract(thread);
         if (!entry) return;
         auto& [call, at_return, first_completion, purpose] = entry.mapped();

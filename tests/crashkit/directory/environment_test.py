@@ -28,42 +28,36 @@ WAIT = """
     }
 """
 
-# Children end more often than the wait would. With `threads`, another thread may take the signals.
+# Ignored signals come more often than the wait would end. Without a timeout, SIGALRM ends it.
 BUSY_WAIT = """
     #include <errno.h>
-    #include <pthread.h>
     #include <signal.h>
     #include <sys/epoll.h>
     #include <sys/socket.h>
-    #include <sys/wait.h>
     #include <unistd.h>
-    static void* run_children(void* parent) {
-        for (;;) {
-            const pid_t child = fork();
-            if (child == 0) _exit(0);
-            while (waitpid(child, 0, WNOHANG) == 0) write(-1, "", 0);
-            if (parent) kill(getppid(), SIGCHLD), usleep(20000);
-        }
-    }
+    static volatile int has_rung;
+    static void ring(int number) { has_rung = 1; }
     int main(int argc, char** argv) {
         const struct timespec time = {0, 500000000};
         const int poller = epoll_create1(0);
         struct epoll_event event;
         sigset_t none;
-        pthread_t thread;
         int ends[2], result;
         sigemptyset(&none);
         socketpair(AF_UNIX, SOCK_STREAM, 0, ends);
         setsockopt(ends[0], SOL_SOCKET, SO_RCVTIMEO, &(struct timeval){0, 500000}, sizeof time);
-        pid_t other = 0;
-        if (argc > 2) pthread_create(&thread, 0, run_children, 0);
-        else if ((other = fork()) == 0) run_children(argv);
+        const pid_t other = fork();
+        while (other == 0) kill(getppid(), SIGCHLD), usleep(20000);
+        if (argv[1][0] == 'u') {
+            signal(SIGALRM, ring), alarm(1);
+            result = epoll_wait(poller, &event, 1, -1) + has_rung;
+        }
         if (argv[1][0] == 'e') result = epoll_wait(poller, &event, 1, 500);
         if (argv[1][0] == 'p') result = epoll_pwait2(poller, &event, 1, &time, 0);
         if (argv[1][0] == 's') result = sigtimedwait(&none, 0, &time);
         if (argv[1][0] == 'r') result = 0, recv(ends[0], &event, 1, 0);
         result = result < 0 && errno == EINTR;
-        if (other) kill(other, SIGKILL);
+        kill(other, SIGKILL);
         return result;
     }
 """
@@ -98,8 +92,8 @@ class Environment(DirectoryRun):
 
     def test_a_wait_ends_although_ignored_signals_keep_coming(self):
         self.write("wait.c", BUSY_WAIT)
-        self.shell("cc -w -pthread wait.c -o wait")
-        for words in "epoll", "pwait2", "sigtimedwait", "recv", "epoll threads":
+        self.shell("cc -w wait.c -o wait")
+        for words in "epoll", "pwait2", "sigtimedwait", "recv", "unlimited":
             with self.subTest(words):
                 self.crash(OK, f"./wait {words}; {COMMIT}", "ls", "--images", "1",
                            "--workload-seconds", "40")
@@ -111,6 +105,7 @@ class Environment(DirectoryRun):
             assert one == other == os.popen("cat {BOOT_ID}").read()
             assert one == open(os.open("{BOOT_ID}", os.O_NOFOLLOW)).read()
             assert one == os.popen("cd /proc/sys/kernel; cat random/./boot_id").read()
+            assert one == os.popen("cp {BOOT_ID} /dev/stdout").read()
             assert uuid.UUID(one.strip()) and one != open("boot").read()
         """)
         self.crash(OK, f"cat {BOOT_ID} > boot; {COMMIT}", f"{PYTHON} check.py", "--images", "1")

@@ -170,6 +170,15 @@ class Programs(InstructionRun):
         self.build("", """pmem_persist((void*)pool, 8); require(daemon(1, 1) == 0, "daemon");
             pool[8] = 7; pool[0] = 1; pmem_persist((void*)pool, 8);""")
         self.assertIn("flush from one process only", self.job(IO, "faulty"))
+        self.build("", """pmem_persist((void*)pool, 8);
+            int ends[2];
+            require(pipe(ends) == 0, "pipe");
+            if (fork() != 0) _exit(0);
+            close(ends[1]);
+            require(read(ends[0], &argc, 1) == 0, "read");
+            sleep(2);
+            pool[0] = 1; puts("done");""")
+        self.assertIn("called _exit", self.job(IO, "faulty"))
 
     def test_the_stores_and_output_before_an_exit_without_handlers_are_tested(self):
         self.build("", """pool[8] = 7; pmem_persist((void*)&pool[8], 8);

@@ -15,7 +15,7 @@ bool is_subsequence(std::string_view part, std::string_view whole) {
     return part.empty();
 }
 
-// A process that becomes a daemon also calls _exit, but its child goes on with the file.
+// The recording does not have all that was made durable if a child has done some of it.
 std::string take_missing_end(const Notes& notes, const NoteList& list) {
     std::string end = notes.take(kEndNote);
     if (list.has(Note::Kind::child) || list.has(Note::Kind::unseen)) end.clear();

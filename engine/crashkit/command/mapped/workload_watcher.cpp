@@ -160,9 +160,9 @@ class WorkloadWatcher final : public Observer, private RecordedCalls {
             recording_ = os::File::open_quietly(call.path);
         }
         catch_up();
-        note_end_of_writer(call);
         if (opens_boot_id(call)) observations_.add({Observation::Kind::boot_id});
         if (replies_.should_postpone(call)) return Next::postpone;
+        note_end_of_writer(call);
         if (changes_special_file(call))
             observations_.add({Observation::Kind::special, events_at_step_.back(), call.path});
         const Target target = target_of(call);
@@ -203,9 +203,21 @@ class WorkloadWatcher final : public Observer, private RecordedCalls {
         catch_up();
         replies_.thread_ended(thread);
         if (thread == first_process_) notes_.write(kStatusNote);
+        processes_.erase(thread);
         if (thread == writer_ && writer_end_ == WriterEnd::exit &&
-            RecordingHeader::of(recording_).has_ended == 0)
+            RecordingHeader::of(recording_).has_ended == 0 && !is_still_mapped())
             notes_.write(kEndNote, missing_end_of(recording_.path(), tested_));
+    }
+    void process_started(pid_t process) override { processes_.insert(process); }
+
+    // A process that becomes a daemon also calls _exit, but its child goes on with the file.
+    bool is_still_mapped() const {
+        const auto maps_file = [this](const MappedRange& range) {
+            return range.is_shared && range.path == tested_.path().native();
+        };
+        return std::ranges::any_of(processes_, [&](pid_t process) {
+            return std::ranges::any_of(mapped_ranges(process), maps_file);
+        });
     }
 
     // What another program does to the file after an exec is not recorded.
@@ -268,7 +280,8 @@ class WorkloadWatcher final : public Observer, private RecordedCalls {
     ObservationWriter observations_;
     const std::string file_;
     Replies replies_{file_, *this};
-    std::set<uint64_t> syncs_;  // These steps make something durable.
+    std::set<pid_t> processes_;  // The living ones, but for the first.
+    std::set<uint64_t> syncs_;   // These steps make something durable.
     std::vector<uint64_t> events_at_step_{0};
     os::File recording_, tested_;
     pid_t writer_ = 0;  // The process that writes the recording.
