@@ -1,6 +1,7 @@
 // Work that arrives together shares its force.
 #include "linked.hpp"
 
+#include "../../log/msync.hpp"
 #include "node/manager.hpp"
 
 namespace cinnabar::ipc_test {
@@ -53,6 +54,38 @@ TEST_P(OnADisk, ConcurrentTransfersAllCommit) {
     const Transaction reading = server->rpc->node().begin(kLong);
     for (int key = 0; key < next_key; ++key)
         EXPECT_EQ(must(server->store.get(reading.tid(), std::to_string(key))), "x");
+}
+
+// After quick syncs, the thread that reads the connections is the one that syncs.
+TEST_P(OnADisk, CallsThatNeedNoForceAreAnsweredWhileASyncStalls) {
+    static std::atomic<bool> should_stall = false, is_stalled = false;
+    log_test::before_msync = [] {
+        if (!should_stall.exchange(false)) return;
+        is_stalled = true;
+        is_stalled.notify_all();
+        is_stalled.wait(true);
+    };
+    const auto server = start({}), client = start({server.get()});
+    if (!node::Manager::behind(server->rpc->node()).node_log().is_on_disk())
+        GTEST_SKIP() << "the folder is on no disk";
+    must(server->rpc->handle_async("commit", [&](const RpcResponder& call) {
+        Transaction transaction = server->rpc->node().begin(kLong);
+        must(server->store.put(transaction.tid(), "key", "value"));
+        must(transaction.commit_async([call](const Result<void>& done) {
+            must(call.respond(done.map([] { return std::string(); })));
+        }));
+    }));
+    for (int round = 0; round < 5; ++round) {
+        for (int count = 0; count < 40; ++count)
+            must(client->rpc->call(server->address, "commit", ""));
+        should_stall = true;
+        RpcCall commit = must(client->rpc->start_call(server->address, "commit", ""));
+        is_stalled.wait(false);
+        EXPECT_EQ(client->rpc->call(server->address, "echo", "now").value_or("no answer"), "now");
+        is_stalled = false;
+        is_stalled.notify_all();
+        must(commit.wait());
+    }
 }
 
 }  // namespace
