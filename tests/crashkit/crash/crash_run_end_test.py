@@ -255,7 +255,7 @@ class End(CrashRun):
         self.ledger(OK, "leaves")
         os.remove(self.file)
         self.assertIn("the process that maps the file died or called _exit" + behind,
-                      self.ledger(IO, "leaves", "--printed-only").stderr)
+                      self.ledger(IO, "leaves", "right", "--printed-only").stderr)
         os.remove(self.file)
         self.ledger(OK, "forks")
         done = self.run_crash(IO, ["sh", "-c", "kill -9 $$"], "true")
@@ -279,9 +279,12 @@ class End(CrashRun):
                 self.assertIn("  fix tried: ", done.stdout)
                 with open(self.images + "/j", encoding="utf-8") as file:
                     report = json.load(file)
-                self.assertIn(end if workload is words else "the process that maps the file died",
-                              report["workload_end"])
-                self.assertEqual(report["crash_points"], 6)
+                if how == "leaves":  # After _exit, the end is a crash point too.
+                    self.assertEqual((report["workload_end"], report["crash_points"]), ("", 7))
+                else:
+                    self.assertIn(end if workload is words else "maps the file died",
+                                  report["workload_end"])
+                    self.assertEqual(report["crash_points"], 6)
                 for violation in report["violations"]:
                     self.assertTrue(os.path.exists(violation["image"]))
                     with open(violation["page"], encoding="utf-8") as file:
