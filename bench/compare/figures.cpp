@@ -115,6 +115,7 @@ const std::vector<std::pair<const char*, std::vector<const char*>>> kConditions 
     {"device", {"storage", "device"}},
     {"write cache", {"storage", "write_cache"}},
     {"background load", {"load", "background"}},
+    {"link", {"link"}},
     {"clients", {"clients"}},
     {"servers", {"servers"}}};
 

@@ -119,14 +119,16 @@ class Runs:
         return self._bench("memory")
 
     @cached_property
-    def processes(self) -> Json:
-        return json.loads(self._run("cinnabar_node_program", "tools/cli/cinnabar/cinnabar-node "
-                                    "bench commit --processes --json -"))
+    def processes(self) -> dict[str, Json]:
+        return {link: self._between_processes(f"--over {link}") for link in ("tcp", "grpc")}
 
     @cached_property
     def links(self) -> Json:
+        return self._between_processes("--link tcp,ucx")
+
+    def _between_processes(self, words: str) -> Json:
         return json.loads(self._run("cinnabar_node_program", "tools/cli/cinnabar/cinnabar-node "
-                                    "bench commit --processes --link tcp,ucx --json -"))
+                                    f"bench commit --processes {words} --json -"))
 
     def _script(self, targets: str, name: str, *words: str | Path) -> str:
         for target in targets.split():

@@ -146,13 +146,15 @@ def threads(runs: Runs) -> Table:
 
 def processes(runs: Runs) -> Table:
     words = {"asked": "requested", "on reply": "piggybacked", "flat": "flat", "tree": "relayed"}
-    return [["over gRPC: votes, route, servers, depth", "p50", "p99", "round trips", "commits/s",
-             "messages", "forces"]] + [
+    both = zip(runs.processes["tcp"]["results"], runs.processes["grpc"]["results"], strict=True)
+    return [["over TCP: votes, route, servers, depth", "p50", "p99", "round trips", "commits/s",
+             "messages", "forces", "commits/s over gRPC"]] + [
         [f"{words[row['votes']]}, {words[row['way']]}, {row['participants']}, {row['depth']}",
          number(row["p50_us"]["median"]) + " µs", number(row["p99_us"]) + " µs",
          f"{row['ratio_to_bare_round']['median']:.2f}", number(row["commits_per_s"]["median"]),
-         number(row["messages_per_commit"]), number(row["forces_per_commit"])]
-        for row in runs.processes["results"] if row["participants"] in (1, 4, 8)]
+         number(row["messages_per_commit"]), number(row["forces_per_commit"]),
+         number(grpc["commits_per_s"]["median"])]
+        for row, grpc in both if row["participants"] in (1, 4, 8)]
 
 
 def links(runs: Runs) -> Table:
@@ -213,19 +215,22 @@ def python_loops(runs: Runs) -> Table:
 
 
 def calls(runs: Runs) -> Table:
-    def median(key: str) -> str:
-        return number(runs.processes[key]["median"])
+    reports = runs.processes["tcp"], runs.processes["grpc"]
 
-    def slowest(key: str) -> str:
-        return number(max(row[key]["median"] for row in runs.processes["coordinator_killed"]))
+    def medians(key: str, unit: str) -> list[str]:
+        return [f"{number(one[key]['median'])} {unit}" if one[key] else "" for one in reports]
 
-    return [["over gRPC", "time"],
-            ["CPU time of an empty gRPC call, both ends", median("untagged_call_cpu_us") + " µs"],
-            ["added by carrying a transaction", median("tag_cpu_us") + " µs"],
-            ["of which gRPC's metadata handling", median("metadata_cpu_us") + " µs"],
-            ["reclaiming a killed client's files", median("client_reclaimed_ms") + " ms"],
-            ["restarting a coordinator, killed at the worst step", slowest("restart_ms") + " ms"],
-            ["from then until all servers are unblocked", slowest("blocked_ms") + " ms"]]
+    def slowest(key: str) -> list[str]:
+        return [number(max(row[key]["median"] for row in one["coordinator_killed"])) + " ms"
+                for one in reports]
+
+    return [["time", "TCP", "gRPC"],
+            ["CPU time of an empty call, both ends", *medians("untagged_call_cpu_us", "µs")],
+            ["added by carrying a transaction", *medians("tag_cpu_us", "µs")],
+            ["of which gRPC's metadata handling", *medians("metadata_cpu_us", "µs")],
+            ["reclaiming a killed client's files", *medians("client_reclaimed_ms", "ms")],
+            ["restarting a coordinator, killed at the worst step", *slowest("restart_ms")],
+            ["from then until all servers are unblocked", *slowest("blocked_ms")]]
 
 
 def memory(runs: Runs) -> Table:
@@ -273,24 +278,28 @@ def smallbank(runs: Runs) -> Table:
 
 def load(runs: Runs) -> Table:
     def cells(medium: str, decisions: str, votes: str) -> list[str]:
-        one, many = (row_in(runs.load[medium]["results"], clients=clients, participants=2,
-                            decisions=decisions, votes=votes) for clients in (1, 16))
+        shape = {"participants": 2, "decisions": decisions, "votes": votes}
+        tcp = row_in(runs.load["tcp"][medium]["results"], clients=16, **shape)
+        one, many = (row_in(runs.load[medium]["results"], clients=clients, **shape)
+                     for clients in (1, 16))
         return [f"{medium}, {decisions}, {votes.replace('reply', 'piggybacked')}",
+                number(tcp["commits_per_s"]["median"]),
+                times(tcp["ratio_to_plain_calls"]["median"]),
+                number(tcp["cpu_us_per_commit"]["median"]) + " µs",
                 number(many["commits_per_s"]["median"]),
-                times(many["ratio_to_plain_calls"]["median"]),
-                number(many["cpu_us_per_commit"]["median"]) + " µs",
                 *(times(row["simulated"]["commits_per_s"] / row["commits_per_s"]["median"])
                   for row in (many, one))]
 
-    return [["over gRPC: medium, decisions, votes", "commits/s", "against plain calls",
-             "CPU for a commit", "model", "model, with one client"]] + [
+    return [["over TCP: medium, decisions, votes", "commits/s", "against plain calls",
+             "CPU for a commit", "commits/s over gRPC", "model of gRPC",
+             "the same with one client"]] + [
         cells(*place, votes)
         for place in (("emulated", "log"), ("disk", "log"), ("emulated", "etcd"))
         for votes in ("requested", "reply")]
 
 
 def etcd(runs: Runs) -> Table:
-    report = runs.load["emulated"]
+    report = runs.load["tcp"]["emulated"]
     own = report["etcd"]
     lone = row_in(report["results"], decisions="etcd", clients=1, participants=2, votes="reply")
     rows = (
@@ -300,7 +309,7 @@ def etcd(runs: Runs) -> Table:
          row_in(own["decisions"], clients=16)["ratio_to_cas_rate"], ""),
         ("servers blocked after `SIGKILL` of the coordinator", own["blocked_after_kill_ms"], " ms"),
         ("the same after `SIGSTOP`", own["blocked_after_stop_ms"], " ms"))
-    return [["with nodes over gRPC", "result"]] + [
+    return [["with nodes over TCP", "result"]] + [
         [name, number(found["median"]) + unit] for name, found, unit in rows]
 
 

@@ -9,6 +9,20 @@ void value_of(const grpc::Status& status) {
     if (!status.ok()) throw_error(Errc::failed, "a call has failed: " + status.error_message());
 }
 
+namespace {
+
+// These are the handlers that stand for the methods on a direct link.
+const char* handler_of(Method method) {
+    return method == &Stub::Empty          ? "empty"
+           : method == &Stub::Write        ? "write"
+           : method == &Stub::WriteAndVote ? "write_and_vote"
+           : method == &Stub::Read         ? "read"
+           : method == &Stub::ReadAndVote  ? "read_and_vote"
+                                           : "hold";
+}
+
+}  // namespace
+
 // Writes 64 bytes for a transaction, and has no state.
 class Actor::Records final : public cinnabar::Service {
   public:
@@ -44,7 +58,8 @@ Actor::Actor(Member member)
     calls.early_vote = EarlyVote::off;
     calls.early_votes = {{"/cinnabar.stage.Stage/WriteAndVote", EarlyVote::always},
                          {"/cinnabar.stage.Stage/ReadAndVote", EarlyVote::always},
-                         {"write_and_vote", EarlyVote::always}};
+                         {handler_of(&Stub::WriteAndVote), EarlyVote::always},
+                         {handler_of(&Stub::ReadAndVote), EarlyVote::always}};
     calls.peers_only = true;
     if (member_.id.value == 0) {
         node_ = value_of(GrpcNode::open_without_log({}, calls));
@@ -60,12 +75,25 @@ Actor::Actor(Member member)
 }
 Actor::~Actor() = default;
 
+// A payload has one byte for each server below.
 void Actor::add_handlers() {
     RpcNode& rpc = node_->rpc();
-    value_of(rpc.handle("empty", [](const RpcRequest&) { return std::string(); }));
-    value_of(rpc.handle("write_and_vote", [this](const RpcRequest& request) {
-        return records_->write(request.tid).map([](Lsn) { return std::string(); });
-    }));
+    const auto add = [&](Method method, auto body) {
+        value_of(rpc.handle(handler_of(method), [body](const RpcRequest& request) {
+            return body(request).map([](const auto&...) { return std::string(); });
+        }));
+    };
+    add(&Stub::Empty, [](const RpcRequest&) { return Result<void>(); });
+    for (const Method method : {&Stub::Write, &Stub::WriteAndVote})
+        add(method, [this, method, &rpc](const RpcRequest& request) {
+            return records_->write(request.tid).and_then([&](Lsn) -> Result<std::string> {
+                if (request.payload.empty()) return {};
+                return rpc.call(member_.peers.at(0), handler_of(method), request.payload.substr(1));
+            });
+        });
+    for (const Method method : {&Stub::Read, &Stub::ReadAndVote})
+        add(method, [this](const RpcRequest& request) { return reads_->read(request.tid); });
+    add(&Stub::Hold, [this](const RpcRequest& request) { return hold(request.tid); });
     value_of(
         rpc.handle("count", [this](const RpcRequest&) { return count().SerializeAsString(); }));
 }
@@ -83,14 +111,40 @@ std::string Actor::serve() {
 
 grpc::Status Actor::call(size_t peer, Method method, uint32_t below) {
     if (member_.link.is_direct()) {
-        const auto reply = node_->rpc().call(
-            member_.peers.at(peer), method == &Stub::Empty ? "empty" : "write_and_vote", {});
+        const auto reply =
+            node_->rpc().call(member_.peers.at(peer), handler_of(method), std::string(below, '.'));
         return reply ? grpc::Status::OK : status_of(reply.error());
     }
     grpc::ClientContext context;
     stage::Depth depth, ignored;
     depth.set_below(below);
     return (*stubs_.at(peer).*method)(&context, depth, &ignored);
+}
+
+void Actor::call_at_once(uint32_t peers) {
+    if (member_.link.is_direct()) {
+        std::vector<RpcCall> calls;
+        for (const std::string& peer : std::span(member_.peers).first(peers))
+            calls.push_back(value_of(node_->rpc().start_call(peer, handler_of(&Stub::Empty), {})));
+        for (RpcCall& call : calls) value_of(call.wait());
+        return;
+    }
+    // This thread polls a queue, which is gRPC's fastest way.
+    struct Call {
+        grpc::ClientContext context;
+        stage::Depth reply;
+        grpc::Status status;
+    };
+    std::vector<Call> calls(peers);
+    if (!queue_) queue_.emplace();
+    for (uint32_t i = 0; i < peers; ++i)
+        peer(i)
+            .AsyncEmpty(&calls[i].context, {}, &*queue_)
+            ->Finish(&calls[i].reply, &calls[i].status, this);
+    void* tag = nullptr;
+    bool ok = false;
+    for (uint32_t i = 0; i < peers; ++i) queue_->Next(&tag, &ok);
+    for (const Call& call : calls) value_of(call.status);
 }
 
 grpc::Status Actor::write(const Context& context, Method method, uint32_t below) {
@@ -111,10 +165,13 @@ grpc::Status Actor::read(const Context& context) {
     return done ? grpc::Status::OK : status_of(done.error());
 }
 
-grpc::Status Actor::Hold(Context* context, const stage::Depth*, stage::Depth*) {
-    const auto held = node_->current(*context).and_then([&](const Tid& tid) {
-        return Breadcrumbs(node(), tid).temporary_file(member_.folder + "/held");
+Result<void> Actor::hold(const Tid& tid) {
+    return Breadcrumbs(node(), tid).temporary_file(member_.folder + "/held").map([](const auto&) {
     });
+}
+
+grpc::Status Actor::Hold(Context* context, const stage::Depth*, stage::Depth*) {
+    const auto held = node_->current(*context).and_then([&](const Tid& tid) { return hold(tid); });
     return held ? grpc::Status::OK : status_of(held.error());
 }
 

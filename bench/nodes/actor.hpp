@@ -23,7 +23,7 @@ using Method = grpc::Status (Stub::*)(grpc::ClientContext*, const stage::Depth&,
 // The words with which a child calls actor_main().
 std::vector<std::string> words_for_actor(const char* role, const Member& member);
 
-// On a direct link it offers only Empty, WriteAndVote and Count.
+// On a direct link it has a handler for each method but Echo.
 class Actor final : public stage::Stage::Service {
   public:
     explicit Actor(Member member);
@@ -34,6 +34,8 @@ class Actor final : public stage::Stage::Service {
     Node& node() { return node_->node(); }
     Stub& peer(size_t number) { return *stubs_.at(number); }
     grpc::Status call(size_t peer, Method method, uint32_t below = 0);
+    // Makes an empty call to each of the first peers, and waits for all.
+    void call_at_once(uint32_t peers);
     stage::Counted count();
     stage::Counted count_at(size_t peer);
     void write_here(const Tid& tid);
@@ -63,6 +65,7 @@ class Actor final : public stage::Stage::Service {
     grpc::Status Count(Context*, const stage::Depth*, stage::Counted* counted) override;
     grpc::Status write(const Context& context, Method method, uint32_t below);
     grpc::Status read(const Context& context);
+    Result<void> hold(const Tid& tid);
 
     void add_handlers();
 
@@ -71,6 +74,7 @@ class Actor final : public stage::Stage::Service {
     const std::unique_ptr<Reads> reads_;
     std::unique_ptr<GrpcNode> node_;
     std::vector<std::unique_ptr<Stub>> stubs_;
+    std::optional<grpc::CompletionQueue> queue_;
 };
 
 }  // namespace cinnabar::bench

@@ -25,11 +25,13 @@ constexpr std::array<std::pair<const char*, Method>, 2> kVotes = {
 
 class LoadRun {
   public:
-    LoadRun(const Scratch& scratch, bool quick, std::set<uint32_t> clients, const std::string& etcd)
+    LoadRun(const Scratch& scratch, bool quick, std::set<uint32_t> clients, const std::string& etcd,
+            const Link& link)
         : quick_(quick),
           keys_(etcd.empty() ? nullptr : std::make_unique<ScratchKeys>(etcd)),
-          rig_(scratch / "log", {}) {
-        if (keys_) etcd_rig_.emplace(scratch / "etcd", RigSetup{.etcd = keys_->options()});
+          rig_(scratch / "log", {.link = link}) {
+        if (keys_)
+            etcd_rig_.emplace(scratch / "etcd", RigSetup{.etcd = keys_->options(), .link = link});
         clients.insert(1);
         const Workload warm_up{&Stub::Write, RigSetup().servers};
         rig_.run(warm_up, *clients.rbegin(), 5);
@@ -206,38 +208,40 @@ std::string etcd_tables(const Json& json) {
 }  // namespace
 
 Report measure_load(Run& run, const Options& options, const std::vector<uint32_t>& clients,
-                    const std::string& etcd) {
+                    const std::string& etcd, const std::string& link) {
     const Scratch scratch(usual_directories(options.directory),
                           (etcd.empty() ? 1 : 2) * (RigSetup().servers + 2), kSmallPoolBytes);
-    LoadRun load(scratch, options.quick, {clients.begin(), clients.end()}, etcd);
+    LoadRun load(scratch, options.quick, {clients.begin(), clients.end()}, etcd, {link});
     run.environment().note_medium(scratch, load.medium());
     run.expect_comparisons(etcd.empty() ? 1 : 3);
-    const Json json = load.measure(run, options.round_count());
+    Json json = load.measure(run, options.round_count());
+    json["link"] = link;
     return run.report(
-        json,
-        "p50 runs from the last reply until the client has the outcome. CPU, messages and forces "
-        "are those of all nodes for each commit, without etcd's own.\n\n" +
-            table(json["results"], {{"clients", "clients"},
-                                    {"servers", "participants"},
-                                    {"votes", "votes"},
-                                    {"decisions", "decisions"},
-                                    {"p50 us", "commit_p50_us"},
-                                    {"commits/s", "commits_per_s"},
-                                    {"of plain calls", "ratio_to_plain_calls", as_spread},
-                                    {"CPU us", "cpu_us_per_commit"},
-                                    {"messages", "messages_per_commit"},
-                                    {"forces", "forces_per_commit"}}) +
-            "\n" +
-            listing(json, {{"us for a commit with one force and no message", "force_us"},
-                           {"us for a message and its answer", "message_round_trip_us"}}) +
-            "\nus of CPU at both ends\n" +
-            table(json["processor_times"], {{"clients", "clients"},
-                                            {"servers", "participants"},
-                                            {"plain call", "plain_call_cpu_us", as_spread},
-                                            {"in a transaction", "call_cpu_us", as_spread},
-                                            {"message", "message_cpu_us", as_spread},
-                                            {"force", "force_cpu_us", as_spread}}) +
-            (etcd.empty() ? "" : etcd_tables(json)));
+        json, "The link is " + link +
+                  ". p50 runs from the last reply until the client has the outcome. CPU, messages "
+                  "and forces "
+                  "are those of all nodes for each commit, without etcd's own.\n\n" +
+                  table(json["results"], {{"clients", "clients"},
+                                          {"servers", "participants"},
+                                          {"votes", "votes"},
+                                          {"decisions", "decisions"},
+                                          {"p50 us", "commit_p50_us"},
+                                          {"commits/s", "commits_per_s"},
+                                          {"of plain calls", "ratio_to_plain_calls", as_spread},
+                                          {"CPU us", "cpu_us_per_commit"},
+                                          {"messages", "messages_per_commit"},
+                                          {"forces", "forces_per_commit"}}) +
+                  "\n" +
+                  listing(json, {{"us for a commit with one force and no message", "force_us"},
+                                 {"us for a message and its answer", "message_round_trip_us"}}) +
+                  "\nus of CPU at both ends\n" +
+                  table(json["processor_times"], {{"clients", "clients"},
+                                                  {"servers", "participants"},
+                                                  {"plain call", "plain_call_cpu_us", as_spread},
+                                                  {"in a transaction", "call_cpu_us", as_spread},
+                                                  {"message", "message_cpu_us", as_spread},
+                                                  {"force", "force_cpu_us", as_spread}}) +
+                  (etcd.empty() ? "" : etcd_tables(json)));
 }
 
 }  // namespace cinnabar::bench

@@ -15,15 +15,15 @@ namespace cinnabar::bench {
 
 inline constexpr uint32_t kClientsMax = 256;
 
-// One transaction at a time over gRPC, in turns with empty calls. Then what carrying a transaction
-// adds to a call, and how long a failure blocks others.
-Report measure_nodes(Run& run, const Options& options);
+// One transaction at a time, in turns with empty calls. Then what carrying a transaction adds to a
+// call, and how long a failure blocks others. The link is "grpc", "tcp" or "ucx".
+Report measure_nodes(Run& run, const Options& options, const std::string& link);
 
 // Clients are threads, which call the servers one after the other, commit, and begin again. One
 // client is always measured too. With the endpoint of an etcd, each row is repeated with decisions
 // there. It also measures the inputs of `cinnabar simulate scale`.
 Report measure_load(Run& run, const Options& options, const std::vector<uint32_t>& clients,
-                    const std::string& etcd);
+                    const std::string& etcd, const std::string& link);
 
 // The links "tcp" and "ucx" in turns with gRPC, with and without TLS. Further rows compare a
 // transfer (transfer/rows.hpp) with its floor.

@@ -33,12 +33,13 @@ std::vector<CallTree> call_trees(bool quick) {
 
 class NodesRun {
   public:
-    NodesRun(Run& run, const Options& options, const Scratch& scratch)
+    NodesRun(Run& run, const Options& options, const Scratch& scratch, const Link& link)
         : run_(run),
           rounds_(options.round_count()),
           slice_(options.quick ? 50 : 200),
-          rig_(scratch / "nodes", {kServers, kDepthMax}),
-          far_owner_({rig_.folder(), NodeId{kServers + 3}, {rig_.first_address()}}) {
+          link_(link),
+          rig_(scratch / "nodes", {kServers, kDepthMax, {}, link}),
+          far_owner_({rig_.folder(), NodeId{kServers + 3}, {rig_.first_address()}, {}, link}) {
         run.environment().note_medium(scratch, rig_.medium());
         far_owner_.wait_for_peers();
         transact({.depth = kDepthMax, .is_relayed = true});  // It meets the other servers.
@@ -60,7 +61,8 @@ class NodesRun {
         };
         const auto bare = [&] {
             std::vector<double> times(slice_);
-            std::ranges::generate(times, [&] { return call_all(servers); });
+            std::ranges::generate(
+                times, [&] { return time_us([&] { rig_.owner().call_at_once(servers); }); });
             return quartiles(times).median;
         };
         const Samples samples =
@@ -86,31 +88,33 @@ class NodesRun {
     // Both ends are in this process. The differences are small, so there are many rounds.
     Json measure_tag() const {
         constexpr size_t kTagBytes = 76;  // This is so between nodes without a log.
-        Actor server(Member{rig_.folder()});
-        Actor client({rig_.folder(), {}, {server.serve()}});
+        Actor server({.folder = rig_.folder(), .link = link_});
+        Actor client({.folder = rig_.folder(), .peers = {server.serve()}, .link = link_});
         client.wait_for_peers();
+        const auto call_with_metadata = [&] {
+            grpc::ClientContext context;
+            stage::Depth reply;
+            context.AddMetadata("standing-call-bin", std::string(kTagBytes, 'x'));
+            return client.peer(0).Echo(&context, {}, &reply);
+        };
         const auto cpu_us = [&](bool is_tagged, bool has_metadata) {
             const Transaction transaction = client.node().begin();
             const Attachment attached(is_tagged ? transaction.tid() : Tid{});
             const double began = now_us(CLOCK_PROCESS_CPUTIME_ID);
-            for (uint32_t i = 0; i < slice_; ++i) {
-                grpc::ClientContext context;
-                stage::Depth reply;
-                if (has_metadata)
-                    context.AddMetadata("standing-call-bin", std::string(kTagBytes, 'x'));
-                value_of((client.peer(0).*(has_metadata ? &Stub::Echo : &Stub::Empty))(&context, {},
-                                                                                       &reply));
-            }
+            for (uint32_t i = 0; i < slice_; ++i)
+                value_of(has_metadata ? call_with_metadata() : client.call(0, &Stub::Empty));
             return (now_us(CLOCK_PROCESS_CPUTIME_ID) - began) / slice_;
         };
-        const Samples samples = run_.interleave("tags",
-                                                {{"bare", [&] { return cpu_us(false, false); }},
-                                                 {"tag", [&] { return cpu_us(true, false); }},
-                                                 {"metadata", [&] { return cpu_us(false, true); }}},
-                                                {20 * rounds_});
+        std::vector<Case> cases = {{"bare", [&] { return cpu_us(false, false); }},
+                                   {"tag", [&] { return cpu_us(true, false); }}};
+        if (!link_.is_direct()) cases.push_back({"metadata", [&] { return cpu_us(false, true); }});
+        const Samples samples = run_.interleave("tags", cases, {20 * rounds_});
+        const auto added_by = [&](const char* name) {
+            return Json(quartiles(samples.of(name) - samples.of("bare")));
+        };
         return {{"untagged_call_cpu_us", quartiles(samples.of("bare"))},
-                {"tag_cpu_us", quartiles(samples.of("tag") - samples.of("bare"))},
-                {"metadata_cpu_us", quartiles(samples.of("metadata") - samples.of("bare"))}};
+                {"tag_cpu_us", added_by("tag")},
+                {"metadata_cpu_us", link_.is_direct() ? Json() : added_by("metadata")}};
     }
 
     // The coordinator is killed at a step, and started again at once.
@@ -161,43 +165,21 @@ class NodesRun {
         return time_us([&] { value_of(transaction.commit()); });
     }
 
-    // This thread polls a queue, which is gRPC's fastest way.
-    double call_all(uint32_t servers) {
-        struct Call {
-            grpc::ClientContext context;
-            stage::Depth reply;
-            grpc::Status status;
-        };
-        std::vector<Call> calls(servers);
-        const double began = now_us();
-        for (uint32_t i = 0; i < servers; ++i)
-            rig_.owner()
-                .peer(i)
-                .AsyncEmpty(&calls[i].context, {}, &queue_)
-                ->Finish(&calls[i].reply, &calls[i].status, this);
-        void* tag = nullptr;
-        bool ok = false;
-        for (uint32_t i = 0; i < servers; ++i) queue_.Next(&tag, &ok);
-        const double took = now_us() - began;
-        for (const Call& call : calls) value_of(call.status);
-        return took;
-    }
-
     Run& run_;
     const uint32_t rounds_, slice_;
+    const Link link_;
     Workloads rig_;
     Actor far_owner_;
-    grpc::CompletionQueue queue_;
 };
 
 }  // namespace
 
-Report measure_nodes(Run& run, const Options& options) {
+Report measure_nodes(Run& run, const Options& options, const std::string& link) {
     const Scratch scratch(usual_directories(options.directory), kServers + 3, kSmallPoolBytes);
-    NodesRun nodes(run, options, scratch);
+    NodesRun nodes(run, options, scratch, {link});
     const std::vector<CallTree> trees = call_trees(options.quick);
     run.expect_comparisons(trees.size() + kSteps.size() + 2);
-    Json json = {{"rounds", options.round_count()}};
+    Json json = {{"rounds", options.round_count()}, {"link", link}};
     for (const CallTree& tree : trees) json["results"].push_back(nodes.measure(tree));
     json.update(nodes.measure_tag());
     for (const char* step : kSteps)
@@ -205,9 +187,11 @@ Report measure_nodes(Run& run, const Options& options) {
     json["client_reclaimed_ms"] = nodes.measure_reclaimed();
     return run.report(
         json,
-        "Times run from the last reply until the owner has the outcome. A round trip is an empty "
-        "call to as many servers at once. On the route `tree`, messages are relayed along the "
-        "calls.\n\n" +
+        "The link is " + link +
+            ". Times run from the last reply until the owner has the outcome. A round trip is an "
+            "empty "
+            "call to as many servers at once. On the route `tree`, messages are relayed along the "
+            "calls.\n\n" +
             table(json["results"], {{"votes", "votes"},
                                     {"route", "way"},
                                     {"servers", "participants"},

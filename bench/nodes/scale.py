@@ -7,7 +7,8 @@
         the latency of a commit with one client deviates by more than 25 %.
     scale.py CINNABAR measure FOLDER
         Runs that benchmark on a disk, and on emulated persistent memory beside a private etcd.
-        Prints both reports as JSON, with the simulation of each row. FOLDER must be on a disk.
+        Prints the reports over gRPC as JSON, with the simulation of each row, and those over TCP
+        under the key "tcp". FOLDER must be on a disk.
     scale.py CINNABAR remake [FOLDER]
         Runs the simulations, and redraws the charts beside that page. With FOLDER it also runs
         the benchmarks and `links`, keeps their reports there, and prints the comparison. A report
@@ -157,16 +158,18 @@ def kept_report(program: str, path: Path, parent: Path, *words: str) -> Path:
 
 
 def measure(program: str, folder: Path) -> int:
-    def report(parent: Path, *words: str) -> Json:
-        found: Json = json.loads(
-            run_benchmark(program, parent, "--clients=16", "--rounds=3", *words))
-        for row in found["results"]:
-            row["simulated"] = simulate_row(program, found, row)
-        return found
+    def reports(link: str) -> Json:
+        words = "--clients=16", "--rounds=3", f"--over={link}"
+        with private_etcd(folder) as address:
+            emulated = run_benchmark(program, MEMORY, *words, f"--etcd={address}")
+        return {"emulated": json.loads(emulated),
+                "disk": json.loads(run_benchmark(program, folder, *words))}
 
-    with private_etcd(folder) as address:
-        emulated = report(MEMORY, f"--etcd={address}")
-    print(json.dumps({"emulated": emulated, "disk": report(folder)}))
+    over_grpc = reports("grpc")
+    for report in over_grpc.values():
+        for row in report["results"]:
+            row["simulated"] = simulate_row(program, report, row)
+    print(json.dumps({**over_grpc, "tcp": reports("tcp")}))
     return 0
 
 

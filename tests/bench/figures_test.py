@@ -61,7 +61,8 @@ class Figures(unittest.TestCase):
     def test_tables_between_nodes_have_the_published_headings(self) -> None:
         runs = Runs(pathlib.Path(BUILD))
         released = ROOT / "tests/bench/released"
-        runs.processes = json.loads((released / "processes.json").read_text("utf-8"))
+        report = json.loads((released / "processes.json").read_text("utf-8"))
+        runs.processes = {"tcp": {**report, "metadata_cpu_us": None}, "grpc": report}
         for name in "processes", "calls":
             self.assertEqual(TABLES[name](runs)[0], published_tables()[name][0])
 

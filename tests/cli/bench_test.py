@@ -189,8 +189,17 @@ class BenchUnderLoad(ProgramTest):
     WORDS = ("bench", "commit", "--processes", "--quick", "--rounds", 1)
 
     def test_concurrent_clients(self):
+        self.assertEqual(self.measure_clients()["link"], "grpc")
+
+    def test_concurrent_clients_on_the_direct_link(self):
+        self.assertEqual(self.measure_clients("--over", "tcp")["link"], "tcp")
+        self.expect(USAGE, *self.WORDS, "--over", "tcp", "--link", "tcp")
+        self.expect(USAGE, *self.WORDS, "--over", "udp")
+
+    def measure_clients(self, *words):
         path = os.path.join(self.folder, "results")
-        table = self.ok(*self.WORDS, "--clients", 4, "--directory", self.folder, "--json", path)
+        table = self.ok(*self.WORDS, *words, "--clients", 4, "--directory", self.folder,
+                        "--json", path)
         self.assertRegex(table.decode(), r"(?m)^ +4 +2 +reply .* 3.00$")
         self.assertLessEqual(max(map(len, table.splitlines())), 80, table.decode())
         self.assertEqual(os.listdir(self.folder), ["results"])
@@ -208,6 +217,7 @@ class BenchUnderLoad(ProgramTest):
             self.assertGreater(row["ratio_to_plain_calls"]["median"], 0)
         self.assertEqual([(times["clients"], times["participants"])
                           for times in report["processor_times"]], [(1, 1), (1, 2), (4, 1), (4, 2)])
+        return report
 
     def test_every_link_has_the_messages_and_forces_of_grpc(self):
         links = os.environ["CINNABAR_LINKS"]

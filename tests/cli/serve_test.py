@@ -129,8 +129,18 @@ class Serve(NodesTest):
 
 class Bench(NodesTest):
     def test_messages_and_forces_between_processes_are_those_of_the_budget(self):
+        report = self.measure_within_the_budget()
+        self.assertEqual(report["link"], "grpc")
+        self.assertIn("median", report["metadata_cpu_us"])
+        self.refused(IO, "nowhere", "bench", "commit", "--processes", "--directory", "nowhere")
+
+    def test_the_direct_link_has_the_same_budget(self):
+        report = self.measure_within_the_budget("--over", "tcp")
+        self.assertEqual((report["link"], report["metadata_cpu_us"]), ("tcp", None))
+
+    def measure_within_the_budget(self, *words):
         pathlib.Path("bench").mkdir()
-        table = self.ok("bench", "commit", "--processes", "--quick", "--rounds", 1,
+        table = self.ok("bench", "commit", "--processes", "--quick", "--rounds", 1, *words,
                         "--directory", "bench", "--json", "out.json")
         self.assertIn(b"EMULATED", table)
         report = json.loads(pathlib.Path("out.json").read_text())
@@ -140,7 +150,7 @@ class Bench(NodesTest):
             self.assertEqual((row["messages_per_commit"], row["forces_per_commit"]),
                              (each * nodes, nodes + 1), row)
         self.assertEqual(list(pathlib.Path("bench").iterdir()), [])
-        self.refused(IO, "nowhere", "bench", "commit", "--processes", "--directory", "nowhere")
+        return report
 
 
 if __name__ == "__main__":

@@ -19,7 +19,7 @@ namespace {
 struct BenchProcesses {
     bench::Options options;
     std::vector<uint32_t> clients;
-    std::string etcd;
+    std::string etcd, over = "grpc";
     std::vector<std::string> postgres, links;
     std::string json_file;
 
@@ -27,13 +27,13 @@ struct BenchProcesses {
         const bool has_load = !clients.empty() || !etcd.empty();
         if (std::ranges::any_of(links, [](const auto& link) { return link != "grpc"; })) {
             if (postgres.empty() && !has_load) return measure_links(run, options, links);
-            throw_error(
-                Errc::invalid_argument,
-                "--link tcp and ucx cannot be combined with --clients, --etcd or --postgres");
+            throw_error(Errc::invalid_argument,
+                        "--link tcp and ucx cannot be combined with --clients, --etcd or "
+                        "--postgres; --over selects the link of the first two");
         }
         if (postgres.empty())
-            return has_load ? measure_load(run, options, clients, etcd)
-                            : measure_nodes(run, options);
+            return has_load ? measure_load(run, options, clients, etcd, over)
+                            : measure_nodes(run, options, over);
 #ifdef CINNABAR_BENCH_POSTGRES
         if (clients.size() <= 1)
             return measure_postgres(run, {options, postgres, clients.empty() ? 1 : clients[0]});
@@ -87,6 +87,10 @@ void add_bench_processes(CLI::App& program, Chosen& chosen) {
         ->allow_extra_args(false)
         ->excludes("--etcd")
         ->type_name("CONNINFO");
+    app->add_option("--over", verb->over, "The link between the nodes: tcp, ucx or grpc [grpc]")
+        ->check(CLI::IsMember({"grpc", "tcp", "ucx"}))
+        ->excludes("--link", "--postgres")
+        ->type_name("LINK");
     add_results_option(*app, verb->json_file);
     run_when_chosen(*app, chosen, [verb] {
         return run_and_deliver(verb->json_file,

@@ -24,19 +24,20 @@ Result<std::string> ipc::send_grpc_order(const std::string& address, const std::
                                             .append(tool::kUseDirectLink));
 }
 
-bench::Report bench::measure_nodes(Run& /*run*/, const Options& /*options*/) {
+bench::Report bench::measure_nodes(Run& /*run*/, const Options& /*options*/,
+                                   const std::string& /*link*/) {
     throw_error(Errc::invalid_argument, std::string("--processes ").append(tool::kNeedsGrpc));
 }
 
 bench::Report bench::measure_load(Run& run, const Options& options,
                                   const std::vector<uint32_t>& /*clients*/,
-                                  const std::string& /*etcd*/) {
-    return measure_nodes(run, options);
+                                  const std::string& /*etcd*/, const std::string& link) {
+    return measure_nodes(run, options, link);
 }
 
 bench::Report bench::measure_links(Run& run, const Options& options,
                                    const std::vector<std::string>& /*links*/) {
-    return measure_nodes(run, options);
+    return measure_nodes(run, options, {});
 }
 
 // Only the three benchmarks above start actors.
