@@ -51,11 +51,12 @@ ONLY_IN = (
       "tools"),
      "a library opens files and starts processes through engine/os"),
     # The scheduler's threads are those of the program under test. The check of headroom ends its
-    # threads at once, and blocks their signals itself.
+    # threads at once, and blocks their signals itself. The crash tester interposes pthread_create.
     (r"\bstd::thread(\s+\w+)?[({](?![)}])|<std::thread>\s+\w+;|\bstd::(jthread|async)\b"
      r"|\bpthread_create\s*\(",
      ("engine/os", "engine/crashkit/sim/scheduler.cpp", "engine/ipc/headroom.cpp",
-      "bindings/examples", "bench", "tests", "tools"),
+      "engine/crashkit/mapped/preload/instructions/lock_calls.cpp", "bindings/examples", "bench",
+      "tests", "tools"),
      "a library starts threads through engine/os, so that they take no signals"),
     # The advice on retries is released as a part of the text. The command line only avoids
     # printing a position twice.
