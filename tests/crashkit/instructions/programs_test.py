@@ -166,6 +166,13 @@ class Programs(InstructionRun):
         self.crash(OK, "sh -c './job FILE right; printf 1 | dd of=FILE conv=notrunc,fsync; echo'",
                    CHECK, "--fixes", "0")
 
+    def test_an_exit_without_handlers_is_no_end_if_a_child_has_flushed(self):
+        self.build("#include <sys/wait.h>", """pmem_persist((void*)pool, 8);
+            if (fork() == 0) pool[8] = 7, pmem_persist((void*)&pool[8], 8), _exit(0);
+            wait(0);
+            _exit(0);""")
+        self.assertIn("called _exit", self.job(IO, "right"))
+
     def test_a_daemon_that_goes_on_with_the_file_does_not_pass(self):
         self.build("", """pmem_persist((void*)pool, 8); require(daemon(1, 1) == 0, "daemon");
             pool[8] = 7; pool[0] = 1; pmem_persist((void*)pool, 8);""")
