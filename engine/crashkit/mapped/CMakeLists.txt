@@ -21,8 +21,8 @@ endif()
 
 # These replace libpmem's functions, both in the interposer and in the preloaded library.
 add_library(cinnabar_interposed_calls OBJECT record/call_places.cpp record/candidate_files.cpp
-            record/foreign.cpp record/interpose.cpp record/process_mappings.cpp
-            record/recording_lock.cpp)
+            record/foreign.cpp record/go_callers.cpp record/interpose.cpp
+            record/process_mappings.cpp record/recording_lock.cpp)
 set_target_properties(cinnabar_interposed_calls PROPERTIES POSITION_INDEPENDENT_CODE ON)
 target_include_directories(cinnabar_interposed_calls PRIVATE ${cinnabar_SOURCE_DIR}/engine)
 target_link_libraries(cinnabar_interposed_calls PRIVATE cinnabar_crash PkgConfig::PMEM

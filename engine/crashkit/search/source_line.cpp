@@ -97,10 +97,12 @@ struct SourcePosition {
         return !(is_of_rust && whole.ends_with(".rs")) && !whole.starts_with("/usr/include/") &&
                !whole.ends_with("intrin.h") && whole.find("/include/c++/") == whole.npos;
     }
-    // The names of instructions keep these lines, because replay tokens cover those names.
-    bool is_in_libpmemobj() const {
-        return path != nullptr &&
-               std::string_view(path).find("/libpmemobj++/") != std::string_view::npos;
+    // It is in libpmemobj++, or in what cgo generates around a call. The names of instructions keep
+    // these lines, because replay tokens cover those names.
+    bool is_in_wrapper() const {
+        const std::string_view whole = path == nullptr ? "" : path;
+        return whole.find("/libpmemobj++/") != whole.npos || whole.ends_with("cgo-gcc-prolog") ||
+               whole.ends_with("_cgo_gotypes.go");
     }
 };
 
@@ -158,8 +160,7 @@ std::optional<Dwarf_Die> unit_of(const std::string& object_path, uint64_t addres
     return std::nullopt;
 }
 
-std::vector<std::string> lines_of_program(Dwarf_Die& unit, uint64_t address,
-                                          bool keeps_libpmemobj) {
+std::vector<std::string> lines_of_program(Dwarf_Die& unit, uint64_t address, bool keeps_wrappers) {
     std::vector<Dwarf_Die> functions;
     find_functions(unit, address, functions);
     SourcePosition position = position_of(unit, address);
@@ -167,7 +168,7 @@ std::vector<std::string> lines_of_program(Dwarf_Die& unit, uint64_t address,
     std::vector<std::string> lines;
     for (Dwarf_Die& function : functions) {
         const char* name = LIBDW(dwarf_diename)(&function);
-        if (position.is_in_program(name) && (keeps_libpmemobj || !position.is_in_libpmemobj()))
+        if (position.is_in_program(name) && (keeps_wrappers || !position.is_in_wrapper()))
             lines.push_back(function_text(name) + position.text());
         position = position_of_call(unit, function);
     }
@@ -194,7 +195,7 @@ std::string own_source_line(const std::string& object_path, uint64_t address) {
     if (!unit) return "";
     const char* function = function_at(*unit, address);
     if (const SourcePosition position = position_of(*unit, address);
-        position.is_in_program(function) && !position.is_in_libpmemobj())
+        position.is_in_program(function) && !position.is_in_wrapper())
         return function_text(function) + position.text();
     const std::vector<std::string> lines = lines_of_program(*unit, address, false);
     return lines.empty() ? "" : lines.front();

@@ -66,9 +66,9 @@ GO_JOB = """
     func main() {
         pool := (*[512]int64)(C.pmem_map_file(C.CString(os.Args[1]), 4096, 1, 0600, nil, nil))
         pool[8] = 7
-        C.pmem_persist(unsafe.Pointer(&pool[8]), 8)
+        if os.Args[2] != "unordered" { C.pmem_persist(unsafe.Pointer(&pool[8]), 8) }
         pool[0] = 1
-        if os.Args[2] == "right" { C.pmem_persist(unsafe.Pointer(&pool[0]), 8) }
+        if os.Args[2] != "faulty" { C.pmem_persist(unsafe.Pointer(&pool[0]), 8) }
         os.Stdout.WriteString("done\\n")
     }
 """
@@ -200,6 +200,8 @@ class Programs(InstructionRun):
         (self.top / "job.go").write_text(textwrap.dedent(GO_JOB))
         self.output_of("env", f"GOCACHE={self.top}/cache", "go", "build", "-o", "job", "job.go")
         self.assertIn("an acknowledged job is lost", self.judge())
+        self.assertRegex(self.job(VIOLATION, "unordered"),
+                         r"pmem_persist by .*, called in main\.main\S* at job\.go:12\b")
 
     def test_a_call_is_a_fence_if_the_c_library_executes_a_locked_instruction(self):
         self.compile(BUILDS[1], HERE / "lock_calls.c", "locks", "-Wl,-z,now")

@@ -7,6 +7,7 @@
 #include <span>
 
 #include "crashkit/mapped/record/code_place.hpp"
+#include "crashkit/mapped/record/go_callers.hpp"
 #include "crashkit/mapped/record/process_mappings.hpp"
 #include "crashkit/search/fields.hpp"
 
@@ -55,7 +56,7 @@ bool is_of_libpmemobj(std::span<void* const> frames) {
 }  // namespace
 
 // The first backtrace loads a library, which calls malloc.
-CallPlaces::CallPlaces(bool is_packed) : is_packed_(is_packed) {
+CallPlaces::CallPlaces(bool is_packed) : is_packed_(is_packed), has_go_runtime_(has_go_runtime()) {
     void* frame = nullptr;
     ::backtrace(&frame, 1);
 }
@@ -64,6 +65,7 @@ const CallPlaces::Place& CallPlaces::of(const Call& call) {
     constexpr int kFramesMax = 24;
     std::vector<void*> frames(kFramesMax);
     frames.resize(static_cast<size_t>(::backtrace(frames.data(), kFramesMax)));
+    if (has_go_runtime_) add_go_callers(frames, kFramesMax);
     const auto [known, is_new] = by_stack_.try_emplace(frames);
     if (!is_new) return known->second;
     const auto caller = std::ranges::find(frames, call.from);

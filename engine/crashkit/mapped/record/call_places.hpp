@@ -33,6 +33,7 @@ class CallPlaces {
 
   private:
     const bool is_packed_;
+    const bool has_go_runtime_;
     std::map<std::vector<void*>, Place> by_stack_;
 };
 
