@@ -14,6 +14,7 @@
 #include "crashkit/explain/violation.hpp"
 #include "crashkit/search/reply_remarks.hpp"
 #include "crashkit/trace/failures.hpp"
+#include "crashkit/trace/interrupted_waits.hpp"
 #include "crashkit/trace/paths.hpp"
 
 namespace cinnabar::crash::directory {
@@ -125,6 +126,9 @@ Report test_workload(Context& context, Subject& subject) {
             "io_uring_setup was made to fail with ENOSYS, so the program's use of io_uring is not "
             "tested");
     context.remark_on_limits_of(recording);
+    const bool may_have_failed_of_tracing =
+        run.ending.may_have_interrupted_wait && !recording.workload_end.empty();
+    if (may_have_failed_of_tracing) context.remark(kInterruptedWaitRemark);
     Report report;
     report.stopped = run.ending.kind == Ending::Kind::stopped;
     if (!report.stopped && !recording.changes.empty())
@@ -132,15 +136,17 @@ Report test_workload(Context& context, Subject& subject) {
     report.workload_end = recording.workload_end;
     subject.complete(recording.output, report);
     if (recording.changes.empty() && report.clean() && !report.stopped)
-        throw_error(Errc::not_found,
-                    (report.workload_end.empty() ? "the workload" : report.workload_end + ", and") +
-                        " changed nothing in " + in_quotes(recording.root) +
-                        (recording.asks_for_io_uring
-                             ? "; it asked for io_uring, which fails here with ENOSYS"
-                             : "") +
-                        (recording.limits.contains(Limit::other_root)
-                             ? "; a chroot or another mount namespace is not supported"
-                             : ""));
+        throw_error(
+            Errc::not_found,
+            (report.workload_end.empty() ? "the workload" : report.workload_end + ", and") +
+                " changed nothing in " + in_quotes(recording.root) +
+                (recording.asks_for_io_uring
+                     ? "; it asked for io_uring, which fails here with ENOSYS"
+                     : "") +
+                (recording.limits.contains(Limit::other_root)
+                     ? "; a chroot or another mount namespace is not supported"
+                     : "") +
+                (may_have_failed_of_tracing ? std::string("; ") + kInterruptedWaitRemark : ""));
     return report;
 }
 

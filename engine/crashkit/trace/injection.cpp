@@ -127,6 +127,14 @@ std::optional<InterruptedCall> interrupted_call([[maybe_unused]] pid_t thread) {
     return std::nullopt;
 }
 
+std::optional<uint64_t> number_of_call([[maybe_unused]] pid_t thread) {
+#if defined(__x86_64__)
+    if (const uint64_t number = registers_of(thread).orig_rax; static_cast<int64_t>(number) >= 0)
+        return number;
+#endif
+    return std::nullopt;
+}
+
 void restart_call_unless_handled([[maybe_unused]] pid_t thread) {
 #if defined(__x86_64__)
     constexpr int64_t kRestartWithoutHandler = 514;  // The kernel calls it ERESTARTNOHAND.

@@ -31,6 +31,9 @@ struct InterruptedCall {
 std::optional<InterruptedCall> interrupted_call(pid_t thread);
 void restart_call_unless_handled(pid_t thread);
 
+// The call at whose start or end a thread has stopped, but only on x86-64. Throws Error.
+std::optional<uint64_t> number_of_call(pid_t thread);
+
 // It writes whole words, and ignores a failure.
 void write_memory(pid_t thread, uint64_t address, std::span<const std::byte> bytes);
 

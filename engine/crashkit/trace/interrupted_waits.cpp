@@ -1,8 +1,11 @@
 #include "crashkit/trace/interrupted_waits.hpp"
 
+#include <sys/ptrace.h>
 #include <sys/syscall.h>
 
 #include <algorithm>
+#include <array>
+#include <csignal>
 #include <ctime>
 #include <optional>
 
@@ -54,6 +57,24 @@ std::optional<TimeoutArgument> timeout_argument_of([[maybe_unused]] uint64_t num
     return std::nullopt;
 }
 
+// It costs one or two system calls, and no read in /proc.
+bool could_take_signal_of_process(pid_t thread) {
+    std::array<siginfo_t, 8> signals;  // NOLINT(cppcoreguidelines-pro-type-member-init)
+    __ptrace_peeksiginfo_args wanted = {0, PTRACE_PEEKSIGINFO_SHARED, signals.size()};
+    const long count = ::ptrace(PTRACE_PEEKSIGINFO, thread, &wanted, signals.data());
+    uint64_t blocked = 0;
+    if (count <= 0 || ::ptrace(PTRACE_GETSIGMASK, thread, sizeof blocked, &blocked) != 0)
+        return false;
+    return std::any_of(signals.begin(), signals.begin() + count, [&](const siginfo_t& signal) {
+        return (blocked & bit_of_signal(signal.si_signo)) == 0;
+    });
+}
+
+bool is_stopped_in_wait(pid_t thread) {
+    const auto number = number_of_call(thread);
+    return number && (timeout_argument_of(*number) || interrupted_call(thread));
+}
+
 }  // namespace
 
 std::function<void()> InterruptedWaits::before_call(pid_t thread, uint64_t number,
@@ -71,6 +92,8 @@ std::function<void()> InterruptedWaits::before_call(pid_t thread, uint64_t numbe
 }
 
 void InterruptedWaits::before_signal(pid_t thread, int signal) {
+    if (!may_have_missed_one_ && (signal_state_of(thread).ignored & bit_of_signal(signal)) != 0)
+        may_have_missed_one_ = !other_threads_of(thread).empty();
     const auto call = interrupted_call(thread);
     if (!call && !continuing_.contains(thread)) return;
     if (has_handler(thread, signal)) return void(continuing_.erase(thread));
@@ -81,6 +104,20 @@ void InterruptedWaits::before_signal(pid_t thread, int signal) {
         return void(restarted_.erase(thread));
     }
     restart_call_unless_handled(thread);
+}
+
+// The woken thread is running, or has stopped at the start or end of its wait.
+bool InterruptedWaits::would_take_signal_of_other(pid_t thread) {
+    if (!could_take_signal_of_process(thread) || interrupted_call(thread)) return false;
+    const SignalState own = signal_state_of(thread);
+    const uint64_t signals = own.pending_for_process & own.ignored & ~own.blocked;
+    const bool yields_to_stopped = !is_stopped_in_wait(thread);
+    const auto is_woken = [&](pid_t other) {
+        const SignalState state = signal_state_of(other);
+        return (signals & ~state.blocked) != 0 &&
+               (state.is_running || (yields_to_stopped && is_stopped_in_wait(other)));
+    };
+    return signals != 0 && std::ranges::any_of(other_threads_of(thread), is_woken);
 }
 
 void InterruptedWaits::thread_ended(pid_t thread) {

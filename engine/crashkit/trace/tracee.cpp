@@ -10,6 +10,7 @@
 #include <array>
 #include <cinttypes>
 #include <climits>
+#include <csignal>
 #include <cstdio>
 #include <filesystem>
 #include <fstream>
@@ -62,12 +63,34 @@ Ancestry ancestry_of(pid_t thread) {
 }
 
 bool has_handler(pid_t thread, int signal) {
-    constexpr std::string_view kKey = "SigCgt:";
+    return (signal_state_of(thread).handled & bit_of_signal(signal)) != 0;
+}
+
+SignalState signal_state_of(pid_t thread) {
+    constexpr uint64_t kIgnoredByDefault =
+        bit_of_signal(SIGCHLD) | bit_of_signal(SIGURG) | bit_of_signal(SIGWINCH);
+    SignalState state;
     std::ifstream status(process_path(thread) + "/status");
-    for (std::string line; std::getline(status, line);)
-        if (line.starts_with(kKey))
-            return (std::stoull(line.substr(kKey.size()), nullptr, 16) >> (signal - 1) & 1) != 0;
-    return false;
+    for (std::string line; std::getline(status, line);) {
+        const auto mask = [&] { return std::stoull(line.substr(line.find(':') + 1), nullptr, 16); };
+        if (line.starts_with("State:\tR")) state.is_running = true;
+        if (line.starts_with("ShdPnd:")) state.pending_for_process = mask();
+        if (line.starts_with("SigBlk:")) state.blocked = mask();
+        if (line.starts_with("SigIgn:")) state.ignored = mask() | kIgnoredByDefault;
+        if (line.starts_with("SigCgt:")) state.handled = mask();
+    }
+    state.ignored &= ~state.handled;
+    return state;
+}
+
+std::vector<pid_t> other_threads_of(pid_t thread) {
+    std::vector<pid_t> others;
+    std::error_code error;
+    for (std::filesystem::directory_iterator at(process_path(thread) + "/task", error), end;
+         !error && at != end; at.increment(error))
+        others.push_back(std::stoi(at->path().filename()));
+    std::erase(others, thread);
+    return others;
 }
 
 std::vector<OpenDescriptor> descriptors_of(pid_t thread) {

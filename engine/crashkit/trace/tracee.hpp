@@ -40,6 +40,20 @@ struct Ancestry {
 Ancestry ancestry_of(pid_t thread);
 bool has_handler(pid_t thread, int signal);
 
+constexpr uint64_t bit_of_signal(int signal) {
+    return uint64_t{1} << (signal - 1);
+}
+
+struct SignalState {
+    bool is_running = false;  // It may also be waiting for a processor.
+    uint64_t pending_for_process = 0;
+    uint64_t blocked = 0;
+    uint64_t handled = 0;
+    uint64_t ignored = 0;  // By the program's choice, or by default.
+};
+SignalState signal_state_of(pid_t thread);
+std::vector<pid_t> other_threads_of(pid_t thread);
+
 struct OpenDescriptor {
     int number = -1;
     struct stat status = {};

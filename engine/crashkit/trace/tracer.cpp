@@ -34,14 +34,10 @@ using TraceClock = std::chrono::steady_clock;
 constexpr int kPollMilliseconds = 50;
 constexpr std::chrono::seconds kKillPatience(5);
 constexpr std::chrono::milliseconds kPostponement(2000);
+constexpr std::chrono::milliseconds kHoldMax(100);
 constexpr long kTraceOptions = PTRACE_O_TRACESECCOMP | PTRACE_O_TRACESYSGOOD | PTRACE_O_TRACEFORK |
                                PTRACE_O_TRACEVFORK | PTRACE_O_TRACECLONE | PTRACE_O_TRACEEXEC |
                                PTRACE_O_EXITKILL;
-
-// A thread may be killed at any moment, so a failure is not an error. Its end is reported next.
-void resume(pid_t thread, __ptrace_request how, long signal = 0) {
-    ::ptrace(how, thread, nullptr, signal);
-}
 
 std::optional<__ptrace_syscall_info> call_of(pid_t thread) {
     __ptrace_syscall_info info = {};
@@ -102,6 +98,7 @@ class Session {
             const pid_t thread = ::waitpid(-1, &status, WNOHANG | __WALL);
             if (thread < 0) return finish(ending_.value_or(Ending()));
             if (thread > 0) handle(thread, status);
+            std::erase_if(held_, try_to_resume);
             enter_waiting();
             if (is_killed_) return finish({Ending::Kind::killed, 0});
             if (ending_ && !job_.waits_for_descendants) return finish(*ending_);
@@ -121,6 +118,12 @@ class Session {
         std::function<void()> at_return = {};
         uint32_t first_completion = 0;
         Purpose purpose = Purpose::observed;
+    };
+    struct Resumption {
+        pid_t thread = 0;
+        __ptrace_request how = PTRACE_CONT;
+        long signal = 0;
+        TraceClock::time_point latest;
     };
 
     std::string names() const {
@@ -195,7 +198,21 @@ class Session {
         }
     }
 
-    void go_on(pid_t thread, long signal = 0) const {
+    // A thread may be killed at any moment, so a failure is not an error. Its end is reported next.
+    static bool try_to_resume(const Resumption& next) {
+        if (InterruptedWaits::would_take_signal_of_other(next.thread) &&
+            TraceClock::now() < next.latest)
+            return false;
+        ::ptrace(next.how, next.thread, nullptr, next.signal);
+        return true;
+    }
+
+    void resume(pid_t thread, __ptrace_request how, long signal = 0) {
+        const Resumption next{thread, how, signal, TraceClock::now() + kHoldMax};
+        if (!try_to_resume(next)) held_.push_back(next);
+    }
+
+    void go_on(pid_t thread, long signal = 0) {
         const bool is_watched = observer_.watches_all_calls(thread) || boot_id_.watches(thread);
         resume(thread, is_watched ? PTRACE_SYSCALL : PTRACE_CONT, signal);
     }
@@ -302,6 +319,7 @@ class Session {
     void abandon(pid_t thread) {
         std::erase(waiting_, thread);
         postponed_.erase(thread);
+        std::erase_if(held_, [&](const Resumption& next) { return next.thread == thread; });
         waits_.thread_ended(thread);
         leave(thread, std::nullopt);
     }
@@ -319,6 +337,7 @@ class Session {
         while (read_output()) {
         }
         ending.deaths = deaths_.all();
+        ending.may_have_interrupted_wait = waits_.may_have_missed_one();
         return ending;
     }
 
@@ -361,6 +380,7 @@ class Session {
     pid_t alone_ = 0;            // The thread whose call excludes all others.
     std::deque<pid_t> waiting_;  // These threads are stopped at the start of a call.
     std::map<pid_t, TraceClock::time_point> postponed_;  // These join them at that time.
+    std::vector<Resumption> held_;  // These threads wait for another one to take a signal.
 };
 
 }  // namespace

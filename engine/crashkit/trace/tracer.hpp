@@ -85,7 +85,8 @@ struct Ending {
     int number = 0;  // the exit code or the signal of the first process
     // The names of the programs that a job which waits for its descendants has timed out on.
     std::string running = {};
-    std::vector<Death> deaths = {};  // of any of its processes
+    std::vector<Death> deaths = {};          // of any of its processes
+    bool may_have_interrupted_wait = false;  // See kInterruptedWaitRemark.
 
     // Whether the first process has died so, or is a shell that passes such a death on.
     bool shows(const Death& death) const {

@@ -3,7 +3,7 @@ import os
 import shutil
 import unittest
 
-from directory_run import CHECK_LINES, OK, PYTHON, VIOLATION, DirectoryRun
+from directory_run import CHECK_LINES, IO, OK, PYTHON, VIOLATION, DirectoryRun
 
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
 COMMIT = "echo ore >> db/log; sync db/log"
@@ -62,6 +62,38 @@ BUSY_WAIT = """
     }
 """
 
+# One thread waits. The other is mostly stopped in a traced call when one of its children ends.
+# A rare failure of the wait is a limit that the manual states.
+WAIT_BESIDE_CHILDREN = """
+    #include <fcntl.h>
+    #include <pthread.h>
+    #include <sys/epoll.h>
+    #include <sys/wait.h>
+    #include <unistd.h>
+    static int ends[2];
+    static void* run_children(void* unused) {
+        const int nothing = open("/dev/null", O_WRONLY);
+        for (int i = 0; i < 200; ++i) {
+            const pid_t child = fork();
+            if (child == 0) _exit(0);
+            while (waitpid(child, 0, WNOHANG) == 0) write(nothing, "x", 1);
+        }
+        write(ends[1], "x", 1);
+        return unused;
+    }
+    int main(int argc, char** argv) {
+        const int poller = epoll_create1(0);
+        struct epoll_event event = {EPOLLIN};
+        pthread_t thread;
+        pipe(ends);
+        epoll_ctl(poller, EPOLL_CTL_ADD, ends[0], &event);
+        pthread_create(&thread, 0, run_children, 0);
+        int failures = 0;
+        while (epoll_wait(poller, &event, 1, argv[1][0] == 't' ? 600000 : -1) != 1) ++failures;
+        return failures > 5;
+    }
+"""
+
 GO_WRITER = """
     package main
     import ("bufio"; "fmt"; "os"; "text/template")
@@ -97,6 +129,23 @@ class Environment(DirectoryRun):
             with self.subTest(words):
                 self.crash(OK, f"./wait {words}; {COMMIT}", "ls", "--images", "1",
                            "--workload-seconds", "40")
+
+    def test_the_children_of_one_thread_hardly_interrupt_the_wait_of_another(self):
+        self.write("wait.c", WAIT_BESIDE_CHILDREN)
+        self.shell("cc -w -pthread wait.c -o wait")
+        for words in "timeout", "unlimited":
+            with self.subTest(words):
+                said = self.crash(OK, f"./wait {words}; {COMMIT}", "ls", "--images", "1")
+                self.assertNotIn("EINTR", said)
+
+    def test_a_workload_that_fails_after_an_ignored_signal_is_told_of_interrupted_waits(self):
+        self.write("wait.c", WAIT_BESIDE_CHILDREN)
+        self.shell("cc -w -pthread wait.c -o wait")
+        for words, is_told in ("./wait unlimited", True), ("true", False):
+            for change in COMMIT, "true":
+                with self.subTest(words=words, change=change):
+                    said = self.crash(IO, f"{words}; {change}; exit 3", "ls", "--images", "1")
+                    self.assertEqual("EINTR" in said, is_told, said)
 
     def test_a_recovery_finds_a_new_boot_id_that_stays_the_same(self):
         self.write("check.py", f"""
