@@ -5,7 +5,7 @@ cinnabar_tests_start(cinnabar_program)
 if(NOT TARGET cinnabar_program OR NOT CINNABAR_ZYDIS OR CINNABAR_SANITIZE)
     return()
 endif()
-foreach(part coverage large_pools operations programs structures ways)
+foreach(part coverage large_pools operations programs structures tokens ways)
     add_test(NAME instructions.${part}
              COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${part}_test.py)
     set_tests_properties(instructions.${part} PROPERTIES LABELS crash TIMEOUT 1200

@@ -20,6 +20,7 @@
 #include "crashkit/mapped/mapped_subject.hpp"
 #include "crashkit/mapped/record/file_before.hpp"
 #include "crashkit/search/reply_remarks.hpp"
+#include "crashkit/trace/interrupted_waits.hpp"
 #include "os/interruption.hpp"
 #include "os/leftover_processes.hpp"
 
@@ -51,6 +52,13 @@ std::optional<std::string> reason_for_no_verdict(const NoteList& notes) {
 
 bool may_have_died_of_tracing(const NoteList& notes) {
     return notes.has(Note::Kind::guarded) && notes.has(Note::Kind::segmentation_fault);
+}
+
+// It ends the message about a workload that has failed before any recording.
+std::string possible_harm(const NoteList& notes) {
+    if (may_have_died_of_tracing(notes)) return std::string("; ") + kBlockedFaults;
+    if (notes.has(Note::Kind::interrupted_wait)) return std::string("; ") + kInterruptedWaitRemark;
+    return "";
 }
 
 void clear(const Notes& notes) {
@@ -87,6 +95,12 @@ class CommandTest {
     // What has kept a recovery from being judged, and so has ended the search.
     const std::optional<Error>& error() const { return error_; }
     bool has_refused_all() const { return has_refused_ && accepted_at_ == kNever; }
+
+    // Whether release 0.5.0 would have recorded the workload, or a recovery so far, differently.
+    bool depends_on_rules() const { return depends_on_rules_; }
+    std::string marked(const std::string& token) const {
+        return depends_on_rules_ && !token.empty() ? token + std::string(kCurrentRulesMark) : token;
+    }
 
     bool is_failure_to_run(const Violation& violation) const {
         return failures_to_run_.contains(violation.what);
@@ -131,8 +145,9 @@ class CommandTest {
                         .and_then([this] { return side_files_.show(date_); });
                 },
             .promise_of = [this](auto& line) { return commands_.promise_of(line); },
-            .replay_text = [this](auto& token,
-                                  size_t index) { return request_.command_of(token, index); }};
+            .replay_text = [this](
+                               auto& token,
+                               size_t index) { return request_.command_of(marked(token), index); }};
     }
 
   private:
@@ -219,6 +234,7 @@ class CommandTest {
         if (!recording->exists()) return [](const Sink&) { return Result<void>(); };
         if (const auto whole = recording->check_complete(); !whole) return fail(whole.error());
         const NoteList& noted = recording->notes();
+        depends_on_rules_ = depends_on_rules_ || noted.has(Note::Kind::rules_differ);
         constexpr const char* kTwoPrograms =
             "two programs of the recovery command store to the image, and only one is traced";
         if (noted.has(Note::Kind::together)) return fail(Errc::io, kTwoPrograms);
@@ -248,6 +264,7 @@ class CommandTest {
     std::set<uint64_t> changes_;     // The dates at which side files change.
     uint64_t accepted_at_ = kNever;  // The earliest date with an image that was accepted.
     bool has_refused_ = false;
+    bool depends_on_rules_ = recording_.notes().has(Note::Kind::rules_differ);
     std::set<std::string> failures_to_run_;
     std::optional<Error> error_;
     const os::LeftoverProcesses descendants_;
@@ -347,10 +364,8 @@ Result<void> check_recorded(const RunRequest& request, const Result<std::string>
         os::Interruption::has_come() && (!recording.exists() || !request.replay.empty());
     if (ends_now && ending->empty()) return fail(Errc::io, os::Interruption::text());
     if (ends_now || (!recording.exists() && !ending->empty()))
-        return fail(Errc::not_found, *ending + ", and there is no report" +
-                                         (may_have_died_of_tracing(recording.notes())
-                                              ? std::string("; ") + kBlockedFaults
-                                              : ""));
+        return fail(Errc::not_found,
+                    *ending + ", and there is no report" + possible_harm(recording.notes()));
     if (recording.exists())
         return recording.check_complete().and_then(
             [&] { return check_last_note(request.notes()); });
@@ -402,6 +417,8 @@ Result<Report> search(const RunRequest& request, Commands& commands,
                     "the recovery command refused every image with exit code 2, so nothing was "
                     "checked; run it on the file to see why");
     test.add_remarks(*report);
+    for (Violation& violation : report->violations)
+        violation.replay = test.marked(violation.replay);
     return report;
 }
 
@@ -440,6 +457,8 @@ void add_remarks(const RunRequest& request, const MappedRecording& recording,
               "the program's own flush instructions were not traced, and libpmem2 was left to sync "
               "the sectors of a disk");
     remark_if(may_have_died_of_tracing(recording.notes()), kBlockedFaults);
+    remark_if(recording.notes().has(Note::Kind::interrupted_wait) && !report.workload_end.empty(),
+              kInterruptedWaitRemark);
     remark_if(
         !report.clean() &&
             std::ranges::count(observed, Observation::Kind::boot_id, &Observation::kind) != 0,
@@ -540,7 +559,10 @@ Result<Report> test_file(const RunRequest& request) {
 
 // The file first becomes what it was before the run that found the violation, if that is known.
 Result<void> replay_file(const RunRequest& request) {
-    if (const auto tokens = tokens_of(request.replay); !tokens) return fail(tokens.error());
+    std::string line = request.replay;
+    if (const size_t mark = line.find(kCurrentRulesMark); mark != line.npos)
+        line.erase(mark, kCurrentRulesMark.size());
+    if (const auto tokens = tokens_of(line); !tokens) return fail(tokens.error());
     if (auto begun = begin_run(request); !begun) return begun;
     const auto kept = FileBefore::kept_in(request.before_folder(), request.file);
     if (!kept) return fail(kept.error());
@@ -553,8 +575,12 @@ Result<void> replay_file(const RunRequest& request) {
     CommandTest test(request, **commands, recording);
     const auto subject = test.start();
     if (!subject) return fail(subject.error());
-    const auto image = replay_mapped(*subject, request.replay);
+    const auto image = replay_mapped(*subject, line);
     if (os::Interruption::has_come()) return fail(Errc::io, os::Interruption::text());
+    if (test.depends_on_rules() && asks_for_first_rules(request))
+        request.say("the token does not end in '" + std::string(kCurrentRulesMark.substr(1)) +
+                    "', so the program was traced as in release 0.5.0; its image may be one that "
+                    "no crash leaves: run the test again to check that");
     if (!image) return fail(image.error());
     return explain::write_file(request.replayed_file, image->view());
 }

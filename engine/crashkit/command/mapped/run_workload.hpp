@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <string_view>
 
 #include "cinnabar/result.hpp"
 #include "crashkit/command/request.hpp"
@@ -20,6 +21,14 @@ inline constexpr bool kCanTraceInstructions = false;
 inline constexpr const char* kTransactionsRemark =
     "limit: a hardware transaction that stores to the file aborts while stores are traced, so only "
     "its fallback is tested, and a program without one never ends";
+
+// It ends a replay line whose run would have had another recording in release 0.5.0. A line without
+// it is replayed by the rules of that release.
+inline constexpr std::string_view kCurrentRulesMark = " rules=2";
+
+inline bool asks_for_first_rules(const RunRequest& request) {
+    return !request.replay.empty() && request.replay.find(kCurrentRulesMark) == std::string::npos;
+}
 
 // A program that is recorded with the preloaded library.
 struct Recorded {

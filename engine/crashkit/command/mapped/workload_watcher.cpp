@@ -140,6 +140,7 @@ class WorkloadWatcher final : public Observer, private RecordedCalls {
                 observations_.add({.kind = Observation::Kind::fault, .bytes = death.text()});
             if (death.signal == SIGSEGV) notes_.add({Note::Kind::segmentation_fault});
         }
+        if (ending.may_have_interrupted_wait) notes_.add({Note::Kind::interrupted_wait});
     }
 
   private:

@@ -40,7 +40,9 @@ std::string whole_environment() {
 
 StoreTracer* new_tracer([[maybe_unused]] const Notes& notes) {
 #ifdef CINNABAR_WITH_INSTRUCTIONS
-    if (setting(kCallsOnlyVariable).empty()) return new InstructionTracer(notes);
+    if (setting(kCallsOnlyVariable).empty())
+        return new InstructionTracer(
+            notes, setting(kFirstRulesVariable).empty() ? Rules::current : Rules::first);
 #endif
     return new StoreTracer;
 }

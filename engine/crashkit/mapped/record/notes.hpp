@@ -18,6 +18,8 @@ inline constexpr const char* kNotesVariable = "CINNABAR_CRASH_NOTES";
 inline constexpr const char* kSectorVariable = "CINNABAR_CRASH_SECTOR_BYTES";
 // If it is set, the program's own instructions are not traced.
 inline constexpr const char* kCallsOnlyVariable = "CINNABAR_CRASH_CALLS_ONLY";
+// If it is set, the program is traced as release 0.5.0 did, for a replay token of that release.
+inline constexpr const char* kFirstRulesVariable = "CINNABAR_CRASH_FIRST_RULES";
 
 // The standard output of a workload.
 inline constexpr const char* kOutputNote = "acknowledged";
@@ -46,11 +48,13 @@ struct Note {
         early_stores,    // There were too many stores before its first flush to trace them all.
         unordered,       // A call of libpmem came between traced stores and its first flush.
         // Of any process.
-        mapped_file,  // It has mapped this path for writing.
-        together,     // It has mapped the tested file at the same time as the recorded program.
-        second,       // It has done so afterwards.
-        child,        // It is a child of that program, and has made the file durable.
+        rules_differ,  // It has done something that release 0.5.0 traced differently.
+        mapped_file,   // It has mapped this path for writing.
+        together,      // It has mapped the tested file at the same time as the recorded program.
+        second,        // It has done so afterwards.
+        child,         // It is a child of that program, and has made the file durable.
         segmentation_fault,  // A process has died of SIGSEGV.
+        interrupted_wait,    // A signal that a process ignores may have made its wait fail.
     };
 
     Kind kind = Kind::path;

@@ -27,15 +27,16 @@ uintptr_t instruction_address(const mcontext_t& context) {
 
 }  // namespace
 
-InstructionTracer::InstructionTracer(Notes notes)
-    : notes_(std::move(notes)), held_budget_(kHeldStoresAtFirst) {
+InstructionTracer::InstructionTracer(Notes notes, Rules rules)
+    : notes_(std::move(notes)), rules_(rules), held_budget_(kHeldStoresAtFirst) {
     the_tracer = this;
     set_fault_handler([](const siginfo_t& signal, ucontext_t& context) {
         return the_tracer->on_fault(signal, context);
     });
     // The C library executes locked instructions when a thread ends.
     ::pthread_key_create(&end_of_thread_, [](void*) {
-        if (InstructionTracer* tracer = for_workload()) tracer->fence("the end of a thread");
+        if (InstructionTracer* tracer = for_workload())
+            tracer->fence("the end of a thread", Rules::current);
     });
 }
 
@@ -44,8 +45,12 @@ InstructionTracer* InstructionTracer::for_workload() {
     return is_needed && !RecordingLock::is_held() ? the_tracer : nullptr;
 }
 
-bool InstructionTracer::exists() {
-    return the_tracer != nullptr;
+bool InstructionTracer::follows(Rules rules) {
+    if (the_tracer == nullptr) return false;
+    const RecordingLock lock;
+    if (!std::exchange(the_tracer->has_noted_rules_, true))
+        the_tracer->notes_.add({Note::Kind::rules_differ});
+    return the_tracer->rules_ == rules;
 }
 
 bool InstructionTracer::guards(AddressRange range) const {
@@ -227,10 +232,10 @@ std::optional<uint64_t> InstructionTracer::record_all_from(AddressRange range,
 }
 
 // It names no place, because the thread may be outside of a signal handler.
-void InstructionTracer::fence(const char* what) {
+void InstructionTracer::fence(const char* what, std::optional<Rules> only_under) {
     if (!Recorder::awaits_fence()) return;
     const RecordingLock lock;
-    if (recorder_ != nullptr) recorder_->fence(what);
+    if (recorder_ != nullptr && (!only_under || follows(*only_under))) recorder_->fence(what);
 }
 
 bool InstructionTracer::on_fault(const siginfo_t& signal, ucontext_t& context) {

@@ -26,11 +26,17 @@
 
 namespace cinnabar::crash::preload {
 
+// Release 0.5.0 took fewer calls for fences, and left a static libpmem to use msync. A replay token
+// describes a recording, so the tokens of that release need its rules.
+enum class Rules : uint8_t { first, current };
+
 class InstructionTracer final : public StoreTracer {
   public:
-    explicit InstructionTracer(Notes notes);
+    InstructionTracer(Notes notes, Rules rules);
 
-    static bool exists();
+    // For a step that only these rules take. It notes that the recording depends on the rules, and
+    // returns false if there is no tracer.
+    static bool follows(Rules rules);
     // Returns null until the file is mapped, and for the tester's own calls. The functions from
     // here to the overrides take the lock themselves.
     static InstructionTracer* for_workload();
@@ -42,7 +48,7 @@ class InstructionTracer final : public StoreTracer {
     void after_write(int file, const char* function);  // The descriptor may be of any file.
     void after_making_executable(AddressRange range);
     // It is cheap unless the thread has a flush to complete.
-    void fence(const char* what);
+    void fence(const char* what, std::optional<Rules> only_under = {});
 
     void after_mapping(void* at, size_t length, bool is_candidate) override;
     void before_call(const Call& call, const std::string& place) override;
@@ -68,6 +74,8 @@ class InstructionTracer final : public StoreTracer {
     void look_for_unseen_mapping(AddressRange flushed);
 
     const Notes notes_;
+    const Rules rules_;
+    bool has_noted_rules_ = false;
     std::atomic<bool> is_file_mapped_ = false;
     std::atomic<uint64_t> mapping_changes_ = 0;
     Breakpoints breakpoints_;

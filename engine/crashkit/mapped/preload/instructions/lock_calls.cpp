@@ -9,11 +9,14 @@
 #include <unistd.h>
 
 #include <cstdint>
+#include <optional>
 
 #include "crashkit/mapped/preload/instructions/instruction_tracer.hpp"
 #include "crashkit/mapped/preload/instructions/next_function.hpp"
 
 namespace {
+
+using cinnabar::crash::preload::Rules;
 
 enum class MutexCall : uint8_t { lock, try_lock, timed_lock, unlock };
 
@@ -34,9 +37,11 @@ bool is_locked_instruction(const pthread_mutex_t* mutex, MutexCall call) {
            (call == MutexCall::lock && type == PTHREAD_MUTEX_ADAPTIVE_NP);
 }
 
-void note_fence(const char* function) {
+constexpr std::optional<Rules> kAllRules;
+
+void note_fence(const char* function, std::optional<Rules> only_under = Rules::current) {
     if (auto* tracer = cinnabar::crash::preload::InstructionTracer::for_workload())
-        tracer->fence(function);
+        tracer->fence(function, only_under);
 }
 
 // C11's types are those of pthread.
@@ -44,6 +49,13 @@ void note_mutex(const char* function, const void* mutex, MutexCall call) {
     if (cinnabar::crash::Recorder::awaits_fence() &&
         is_locked_instruction(static_cast<const pthread_mutex_t*>(mutex), call))
         note_fence(function);
+}
+
+// Under the first rules, each call of these was a fence once there was a second thread.
+void note_plain_mutex_call(const char* function, const pthread_mutex_t* mutex, MutexCall call) {
+    if (__libc_single_threaded != 0) return note_mutex(function, mutex, call);
+    if (cinnabar::crash::Recorder::awaits_fence())
+        note_fence(function, is_locked_instruction(mutex, call) ? kAllRules : Rules::first);
 }
 
 // Without a waiter, a signal only reads the condition variable.
@@ -77,12 +89,12 @@ int note_success(const char* function, int result) {
 extern "C" {
 
 int pthread_mutex_lock(pthread_mutex_t* mutex) noexcept {
-    note_mutex(__func__, mutex, MutexCall::lock);
+    note_plain_mutex_call(__func__, mutex, MutexCall::lock);
     return NEXT_FUNCTION(pthread_mutex_lock)(mutex);
 }
 
 int pthread_mutex_trylock(pthread_mutex_t* mutex) noexcept {
-    note_mutex(__func__, mutex, MutexCall::try_lock);
+    note_plain_mutex_call(__func__, mutex, MutexCall::try_lock);
     return NEXT_FUNCTION(pthread_mutex_trylock)(mutex);
 }
 
@@ -97,7 +109,7 @@ int pthread_mutex_clocklock(pthread_mutex_t* mutex, clockid_t clock, const times
 }
 
 int pthread_mutex_unlock(pthread_mutex_t* mutex) noexcept {
-    note_mutex(__func__, mutex, MutexCall::unlock);
+    note_plain_mutex_call(__func__, mutex, MutexCall::unlock);
     return NEXT_FUNCTION(pthread_mutex_unlock)(mutex);
 }
 
@@ -168,18 +180,22 @@ int cnd_broadcast(cnd_t* condition) {
 }
 
 int pthread_rwlock_rdlock(pthread_rwlock_t* lock) noexcept {
+    note_fence(__func__, Rules::first);
     return note_success(__func__, NEXT_FUNCTION(pthread_rwlock_rdlock)(lock));
 }
 
 int pthread_rwlock_wrlock(pthread_rwlock_t* lock) noexcept {
+    note_fence(__func__, Rules::first);
     return note_success(__func__, NEXT_FUNCTION(pthread_rwlock_wrlock)(lock));
 }
 
 int pthread_rwlock_tryrdlock(pthread_rwlock_t* lock) noexcept {
+    note_fence(__func__, Rules::first);
     return note_success(__func__, NEXT_FUNCTION(pthread_rwlock_tryrdlock)(lock));
 }
 
 int pthread_rwlock_trywrlock(pthread_rwlock_t* lock) noexcept {
+    note_fence(__func__, Rules::first);
     return note_success(__func__, NEXT_FUNCTION(pthread_rwlock_trywrlock)(lock));
 }
 
@@ -202,27 +218,27 @@ int pthread_rwlock_clockwrlock(pthread_rwlock_t* lock, clockid_t clock,
 }
 
 int pthread_rwlock_unlock(pthread_rwlock_t* lock) noexcept {
-    note_fence(__func__);
+    note_fence(__func__, kAllRules);
     return NEXT_FUNCTION(pthread_rwlock_unlock)(lock);
 }
 
 int pthread_spin_lock(pthread_spinlock_t* lock) noexcept {
-    note_fence(__func__);
+    note_fence(__func__, kAllRules);
     return NEXT_FUNCTION(pthread_spin_lock)(lock);
 }
 
 int pthread_spin_trylock(pthread_spinlock_t* lock) noexcept {
-    note_fence(__func__);
+    note_fence(__func__, kAllRules);
     return NEXT_FUNCTION(pthread_spin_trylock)(lock);
 }
 
 int pthread_barrier_wait(pthread_barrier_t* barrier) noexcept {
-    note_fence(__func__);
+    note_fence(__func__, kAllRules);
     return NEXT_FUNCTION(pthread_barrier_wait)(barrier);
 }
 
 int sem_post(sem_t* semaphore) noexcept {
-    note_fence(__func__);
+    note_fence(__func__, kAllRules);
     return NEXT_FUNCTION(sem_post)(semaphore);
 }
 

@@ -126,8 +126,9 @@ long traced_system_call(long number, SystemCallArguments arguments) {
 // The functions of a shared libpmem are replaced instead, and only for the tested file.
 bool is_asked_by_static_libpmem(std::string_view name, const void* caller) {
     Dl_info object = {};
-    return name == "PMEM_IS_PMEM_FORCE" && InstructionTracer::exists() &&
-           ::dladdr(caller, &object) != 0 && std::strstr(object.dli_fname, "libpmem.so") == nullptr;
+    return name == "PMEM_IS_PMEM_FORCE" && ::dladdr(caller, &object) != 0 &&
+           std::strstr(object.dli_fname, "libpmem.so") == nullptr &&
+           InstructionTracer::follows(cinnabar::crash::preload::Rules::current);
 }
 
 }  // namespace

@@ -1,0 +1,57 @@
+"""Replay tokens of runs that release 0.5.0 traced differently."""
+import json
+import os
+import unittest
+from unittest import mock
+
+from instruction_run import BUILDS, HERE, NO_VERDICT, OK, VIOLATION, InstructionRun
+
+CHECK = """sh -c 'set -- $(od -An -td8 -v -N72 "$0"); [ "$1" = 0 ] || [ "$9" = 7 ]'"""
+MARK = " rules=2"
+WARNING = "traced as in release 0.5.0"
+
+
+class Tokens(InstructionRun):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.compile(BUILDS[1], HERE / "lock_calls.c", "locks", "-Wl,-z,now")
+
+    def find(self, call):
+        said = self.crash(VIOLATION, f"./locks run {call} FILE", CHECK, "--fixes", "0",
+                          "--json", "report.json")
+        token = json.loads((self.top / "report.json").read_text())["violations"][0]["replay"]
+        self.assertIn(f"--replay '{token}'", said)
+        return token
+
+    def replay(self, code, call, token):
+        image = self.file.with_name("replayed")
+        said = self.crash(code, f"./locks run {call} FILE", CHECK, "--replay", token,
+                          "--image", image)
+        if code == OK:
+            self.assertEqual(image.read_bytes(), (self.images / "violation-1.image").read_bytes())
+        return said
+
+    def test_a_run_that_both_rules_trace_alike_has_no_mark(self):
+        token = self.find("lock alone")
+        self.assertRegex(token, r" sum=\w+$")
+        self.assertNotIn(WARNING, self.replay(OK, "lock alone", token))
+
+    def test_a_run_that_has_lost_a_fence_needs_its_mark(self):
+        for call in "inner_lock threads", "refused_write alone":
+            with self.subTest(call):
+                token = self.find(call)
+                self.assertTrue(token.endswith(MARK), token)
+                self.assertNotIn(WARNING, self.replay(OK, call, token))
+                self.assertIn(WARNING, self.replay(NO_VERDICT, call, token.removesuffix(MARK)))
+
+    def test_a_token_of_a_run_that_has_gained_a_fence_is_replayed_without_that_fence(self):
+        for call in "timed_wait alone", "join alone", "first_once alone", "shared_lock alone":
+            with self.subTest(call):
+                with mock.patch.dict(os.environ, CINNABAR_CRASH_FIRST_RULES="1"):
+                    token = self.find(call)
+                self.assertIn(WARNING, self.replay(OK, call, token.removesuffix(MARK)))
+
+
+if __name__ == "__main__":
+    unittest.main()
