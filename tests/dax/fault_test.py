@@ -92,7 +92,9 @@ def released():
     if not os.path.exists(program):
         raise Missing("the build of release 0.3.0 was skipped")
     tally, = run_rounds("released", "6.12", "ext4", ["in_flight"], CONTROL_ROUNDS, program=program)
-    expect(tally["losses"] and tally["reopened"], "release 0.3.0 has lost nothing after a reopen")
+    # The rounds stop at the first loss, which the first reopen may already find.
+    expect(tally["losses"] and (tally["errors"] or tally["reopened"]),
+           "release 0.3.0 has lost nothing after a failed write")
 
 
 if __name__ == "__main__":
