@@ -13,8 +13,8 @@
 #include "crashkit/explain/explain.hpp"
 #include "crashkit/explain/violation.hpp"
 #include "crashkit/search/reply_remarks.hpp"
+#include "crashkit/search/tracing_remarks.hpp"
 #include "crashkit/trace/failures.hpp"
-#include "crashkit/trace/interrupted_waits.hpp"
 #include "crashkit/trace/paths.hpp"
 
 namespace cinnabar::crash::directory {

@@ -122,7 +122,7 @@ std::optional<InterruptedCall> interrupted_call([[maybe_unused]] pid_t thread) {
 #if defined(__x86_64__)
     const user_regs_struct all = registers_of(thread);
     if (static_cast<int64_t>(all.orig_rax) >= 0 && static_cast<int64_t>(all.rax) == -EINTR)
-        return InterruptedCall{all.orig_rax, {all.rdi, all.rsi, all.rdx, all.r10}};
+        return InterruptedCall{all.orig_rax, {all.rdi, all.rsi, all.rdx, all.r10}, all.rip};
 #endif
     return std::nullopt;
 }
@@ -140,6 +140,19 @@ void restart_call_unless_handled([[maybe_unused]] pid_t thread) {
     constexpr int64_t kRestartWithoutHandler = 514;  // The kernel calls it ERESTARTNOHAND.
     change_registers(thread, [](user_regs_struct& registers) {
         registers.rax = static_cast<uint64_t>(-kRestartWithoutHandler);
+    });
+#endif
+}
+
+void undo_restart([[maybe_unused]] pid_t thread, [[maybe_unused]] const InterruptedCall& call) {
+#if defined(__x86_64__)
+    constexpr uint64_t kInstructionBytes = 2;
+    change_registers(thread, [&](user_regs_struct& registers) {
+        if (registers.rip + kInstructionBytes != call.return_address ||
+            registers.rax != call.number)
+            return;
+        registers.rip = call.return_address;
+        registers.rax = static_cast<uint64_t>(-EINTR);
     });
 #endif
 }

@@ -25,11 +25,14 @@ std::function<void()> replace_argument(pid_t thread, size_t index,
 struct InterruptedCall {
     uint64_t number = 0;
     std::array<uint64_t, 4> arguments = {};
+    uint64_t return_address = 0;
 };
-// These two are for a thread that has stopped before a signal. The first returns the call that has
-// failed with EINTR, but only on x86-64. Both throw Error.
+// These three are for a thread that has stopped before a signal. The first returns the call that
+// has failed with EINTR, but only on x86-64. All throw Error.
 std::optional<InterruptedCall> interrupted_call(pid_t thread);
 void restart_call_unless_handled(pid_t thread);
+// If the thread's next instruction makes this call again, the call fails with EINTR instead.
+void undo_restart(pid_t thread, const InterruptedCall& call);
 
 // The call at whose start or end a thread has stopped, but only on x86-64. Throws Error.
 std::optional<uint64_t> number_of_call(pid_t thread);

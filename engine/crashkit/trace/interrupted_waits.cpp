@@ -9,7 +9,6 @@
 #include <ctime>
 #include <optional>
 
-#include "crashkit/trace/injection.hpp"
 #include "crashkit/trace/tracee.hpp"
 
 namespace cinnabar::crash {
@@ -92,11 +91,22 @@ std::function<void()> InterruptedWaits::before_call(pid_t thread, uint64_t numbe
 }
 
 void InterruptedWaits::before_signal(pid_t thread, int signal) {
-    if (!may_have_missed_one_ && (signal_state_of(thread).ignored & bit_of_signal(signal)) != 0)
+    const SignalState state = signal_state_of(thread);
+    if (!may_have_missed_one_ && (state.ignored & bit_of_signal(signal)) != 0)
         may_have_missed_one_ = !other_threads_of(thread).empty();
+    if ((state.handled & bit_of_signal(signal)) == 0) return restart(thread);
+    continuing_.erase(thread);
+    // A handler that ran just before the call starts again would not end the wait.
+    if (const auto call = last_restarts_.find(thread); call != last_restarts_.end())
+        undo_restart(thread, call->second);
+}
+
+void InterruptedWaits::after_continuing(pid_t thread) {
+    if (paused_.erase(thread) == 0) restart(thread);
+}
+
+void InterruptedWaits::restart(pid_t thread) {
     const auto call = interrupted_call(thread);
-    if (!call && !continuing_.contains(thread)) return;
-    if (has_handler(thread, signal)) return void(continuing_.erase(thread));
     if (!call) return;
     if (const auto argument = timeout_argument_of(call->number)) {
         if (argument->read(thread, call->arguments)) continuing_.insert(thread);
@@ -104,6 +114,7 @@ void InterruptedWaits::before_signal(pid_t thread, int signal) {
         return void(restarted_.erase(thread));
     }
     restart_call_unless_handled(thread);
+    last_restarts_[thread] = *call;
 }
 
 // The woken thread is running, or has stopped at the start or end of its wait.
@@ -124,6 +135,8 @@ void InterruptedWaits::thread_ended(pid_t thread) {
     deadlines_.erase(thread);
     continuing_.erase(thread);
     restarted_.erase(thread);
+    last_restarts_.erase(thread);
+    paused_.erase(thread);
 }
 
 }  // namespace cinnabar::crash

@@ -6,8 +6,8 @@
 // with a timeout is unknown, as of a receive with SO_RCVTIMEO. It starts again with its whole
 // timeout, but only once, because it might otherwise never end.
 //
-// A wait without a timeout is never stopped. While a thread is stopped, another one takes the
-// signals of its process, so a handled signal would no longer end that wait.
+// A wait without a timeout is not stopped at its start or end. While a thread is stopped, another
+// one takes the signals of its process, and SignalRoutes passes on only those of the main thread.
 //
 // The kernel wakes one thread for a signal of the process, but any thread may take it. One that
 // continues from a stop would do so, and the woken thread would get EINTR unseen. So a stopped
@@ -25,12 +25,9 @@
 
 #include <sys/types.h>
 
-namespace cinnabar::crash {
+#include "crashkit/trace/injection.hpp"
 
-inline constexpr const char* kInterruptedWaitRemark =
-    "limit: a process with several threads got a signal that it ignores, such as SIGCHLD, which "
-    "can make a wait such as epoll_wait fail with EINTR while the process is traced; if the "
-    "workload fails only under this command, repeat that call, or block the signal in all threads";
+namespace cinnabar::crash {
 
 class InterruptedWaits {
   public:
@@ -38,6 +35,11 @@ class InterruptedWaits {
     std::function<void()> before_call(pid_t thread, uint64_t number,
                                       std::span<const uint64_t, 6> arguments);
     void before_signal(pid_t thread, int signal);
+    // For a thread whose signal is not delivered.
+    void restart(pid_t thread);
+    // SIGCONT stops every traced thread. Without a tracer, it ends a wait only after a pause.
+    void note_pause(pid_t thread) { paused_.insert(thread); }
+    void after_continuing(pid_t thread);
     // While it returns true, the thread should stay stopped.
     static bool would_take_signal_of_other(pid_t thread);
     void thread_ended(pid_t thread);
@@ -51,6 +53,8 @@ class InterruptedWaits {
     std::map<pid_t, Clock::time_point> deadlines_;  // Of each thread's last sleep.
     std::set<pid_t> continuing_;                    // Their sleep is about to start again.
     std::map<pid_t, uint64_t> restarted_;           // The number of each thread's other call.
+    std::map<pid_t, InterruptedCall> last_restarts_;
+    std::set<pid_t> paused_;
     bool may_have_missed_one_ = false;
 };
 

@@ -62,18 +62,15 @@ Ancestry ancestry_of(pid_t thread) {
     return found;
 }
 
-bool has_handler(pid_t thread, int signal) {
-    return (signal_state_of(thread).handled & bit_of_signal(signal)) != 0;
-}
-
 SignalState signal_state_of(pid_t thread) {
-    constexpr uint64_t kIgnoredByDefault =
-        bit_of_signal(SIGCHLD) | bit_of_signal(SIGURG) | bit_of_signal(SIGWINCH);
+    constexpr uint64_t kIgnoredByDefault = bit_of_signal(SIGCHLD) | bit_of_signal(SIGCONT) |
+                                           bit_of_signal(SIGURG) | bit_of_signal(SIGWINCH);
     SignalState state;
     std::ifstream status(process_path(thread) + "/status");
     for (std::string line; std::getline(status, line);) {
         const auto mask = [&] { return std::stoull(line.substr(line.find(':') + 1), nullptr, 16); };
         if (line.starts_with("State:\tR")) state.is_running = true;
+        if (line.starts_with("State:\tZ")) state.has_ended = true;
         if (line.starts_with("ShdPnd:")) state.pending_for_process = mask();
         if (line.starts_with("SigBlk:")) state.blocked = mask();
         if (line.starts_with("SigIgn:")) state.ignored = mask() | kIgnoredByDefault;

@@ -38,7 +38,6 @@ struct Ancestry {
     pid_t parent = 0;
 };
 Ancestry ancestry_of(pid_t thread);
-bool has_handler(pid_t thread, int signal);
 
 constexpr uint64_t bit_of_signal(int signal) {
     return uint64_t{1} << (signal - 1);
@@ -46,6 +45,7 @@ constexpr uint64_t bit_of_signal(int signal) {
 
 struct SignalState {
     bool is_running = false;  // It may also be waiting for a processor.
+    bool has_ended = false;
     uint64_t pending_for_process = 0;
     uint64_t blocked = 0;
     uint64_t handled = 0;

@@ -22,6 +22,7 @@
 #include "crashkit/trace/injection.hpp"
 #include "crashkit/trace/interrupted_waits.hpp"
 #include "crashkit/trace/paths.hpp"
+#include "crashkit/trace/signal_routes.hpp"
 #include "crashkit/trace/submission.hpp"
 #include "os/file.hpp"
 
@@ -179,6 +180,7 @@ class Session {
                 ending_ = WIFEXITED(status) ? Ending{Ending::Kind::exited, WEXITSTATUS(status)}
                                             : Ending{Ending::Kind::signalled, WTERMSIG(status)};
             deaths_.thread_ended(thread, status);
+            routes_.thread_ended(thread);
             threads_.erase(thread);
             abandon(thread);
             observer_.thread_ended(thread);
@@ -230,7 +232,11 @@ class Session {
                 observer_.before_any_call(thread, call->entry.nr);
             return go_on(thread);
         }
-        if (event == PTRACE_EVENT_STOP && signal != SIGTRAP) return resume(thread, PTRACE_LISTEN);
+        if (event == PTRACE_EVENT_STOP && signal != SIGTRAP) {
+            waits_.note_pause(thread);
+            return resume(thread, PTRACE_LISTEN);
+        }
+        if (event == PTRACE_EVENT_STOP) waits_.after_continuing(thread);
         if (event == PTRACE_EVENT_EXEC) {
             // A thread that calls exec takes the number of the leader, whose end is not reported.
             unsigned long former = 0;
@@ -241,6 +247,10 @@ class Session {
         if (unsigned long child = 0; (event == PTRACE_EVENT_FORK || event == PTRACE_EVENT_VFORK) &&
                                      ::ptrace(PTRACE_GETEVENTMSG, thread, nullptr, &child) == 0)
             observer_.process_started(static_cast<pid_t>(child));
+        if (event == 0 && routes_.pass_to_main_thread(thread, signal)) {
+            waits_.restart(thread);
+            return go_on(thread);
+        }
         if (event == 0) {
             observer_.before_signal(signal);
             deaths_.before_signal(thread, signal);
@@ -374,6 +384,7 @@ class Session {
     Deaths deaths_;
     NewBootId boot_id_;
     InterruptedWaits waits_;
+    SignalRoutes routes_;
     bool is_killed_ = false;
     std::set<pid_t> threads_;
     std::map<pid_t, Followed> followed_;

@@ -2,6 +2,7 @@
 import os
 import shutil
 import unittest
+from signal import SIGCHLD, SIGCONT, SIGSTOP, SIGWINCH
 
 from directory_run import CHECK_LINES, IO, OK, PYTHON, VIOLATION, DirectoryRun
 
@@ -94,6 +95,47 @@ WAIT_BESIDE_CHILDREN = """
     }
 """
 
+# Its handler must run in the main thread, and see the real sender. Its other threads wait too.
+SERVER = """
+    #include <pthread.h>
+    #include <signal.h>
+    #include <stdlib.h>
+    #include <sys/epoll.h>
+    #include <sys/wait.h>
+    #include <unistd.h>
+    static int wait_for(int time) { return epoll_wait(epoll_create1(0), &(struct epoll_event){0}, 1, time); }
+    static void stop(int number, siginfo_t* sent, void* context) {
+        if (gettid() != getpid() || sent->si_code != SI_USER || sent->si_pid != getppid()) _exit(1);
+        _exit(0);
+    }
+    static void* idle(void* must_not_wake) {
+        for (;;) if (wait_for(-1) < 0 && must_not_wake) _exit(2);
+    }
+    int main(int argc, char** argv) {
+        const int first = atoi(argv[1]), second = atoi(argv[2]);
+        for (int round = 0; round < 10; ++round) {
+            int ready[2], status;
+            pthread_t thread;
+            pipe(ready);
+            const pid_t server = fork();
+            if (server == 0) {
+                sigaction(SIGTERM, &(struct sigaction){.sa_sigaction = stop, .sa_flags = SA_SIGINFO}, 0);
+                for (int i = 0; i < 3; ++i) pthread_create(&thread, 0, idle, (void*)(long)(first == SIGCONT));
+                write(ready[1], "x", 1);
+                idle(0);
+            }
+            read(ready[0], &status, 1);
+            usleep(20000);
+            kill(server, first);
+            if (first == SIGSTOP) waitpid(server, &status, WUNTRACED);
+            if (first == SIGCONT) usleep(50000);
+            kill(server, SIGTERM);
+            kill(server, second);
+            if (waitpid(server, &status, 0) != server || status != 0) return 1;
+        }
+    }
+"""
+
 GO_WRITER = """
     package main
     import ("bufio"; "fmt"; "os"; "text/template")
@@ -146,6 +188,13 @@ class Environment(DirectoryRun):
                 with self.subTest(words=words, change=change):
                     said = self.crash(IO, f"{words}; {change}; exit 3", "ls", "--images", "1")
                     self.assertEqual("EINTR" in said, is_told, said)
+
+    def test_the_main_thread_gets_a_handled_signal_that_comes_with_another_one(self):
+        self.write("server.c", SERVER)
+        self.shell("cc -w -D_GNU_SOURCE -pthread server.c -o server")
+        for first, second in (SIGWINCH, 0), (SIGCHLD, 0), (SIGSTOP, SIGCONT), (SIGCONT, 0):
+            with self.subTest(first):
+                self.crash(OK, f"./server {first:d} {second:d}; {COMMIT}", "ls", "--images", "1")
 
     def test_a_recovery_finds_a_new_boot_id_that_stays_the_same(self):
         self.write("check.py", f"""

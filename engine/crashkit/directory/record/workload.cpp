@@ -11,6 +11,7 @@
 
 #include "crashkit/directory/model/call_text.hpp"
 #include "crashkit/explain/violation.hpp"
+#include "crashkit/search/tracing_remarks.hpp"
 #include "crashkit/trace/failures.hpp"
 #include "crashkit/trace/paths.hpp"
 
@@ -136,6 +137,9 @@ class WorkloadTracer {
         Restart restart{run_.recording.calls.size() - 1};
         std::string errors;
         restart.ending = trace(start, errors);
+        if (restart.ending.may_have_interrupted_wait &&
+            !text_of_ending(restart.ending, time_max_).empty())
+            context_.remark(kInterruptedWaitRemark);
         restart.last_words = last_words_in(errors);
         restart.error = error_lines_in(errors);
         if (restart.ending.kind == Ending::Kind::stopped) run_.ending = restart.ending;
