@@ -13,10 +13,21 @@ namespace cinnabar::crash {
 // Returns " in FUNCTION at FILE:LINE" for an address as linked, without the load bias. Returns an
 // empty string if libdw or the debug information is missing.
 std::string source_line(const std::string& object_path, uint64_t address);
-// The same, followed by each line at which the function was inlined. Lines in the headers of the
-// compiler and in the standard libraries of C++, Go and Rust are left out.
-std::vector<std::string> inlined_source_lines(const std::string& object_path, uint64_t address);
-// The first of those lines, or an empty string.
+
+struct SourceLine {
+    enum class Owner : uint8_t {
+        program,
+        wrapper,  // libpmemobj++, or what cgo generates around a call
+        runtime,  // the standard library of Go or Rust
+    };
+
+    std::string text;
+    Owner owner = Owner::program;
+};
+// The line of the address, followed by each line at which its function was inlined. Lines in the
+// headers of the system and the compiler are left out.
+std::vector<SourceLine> inlined_source_lines(const std::string& object_path, uint64_t address);
+// The first of those lines that is the program's own, or an empty string.
 std::string own_source_line(const std::string& object_path, uint64_t address);
 bool has_source_lines(const std::string& object_path);
 

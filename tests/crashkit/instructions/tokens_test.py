@@ -1,6 +1,8 @@
 """Replay tokens of runs that release 0.5.0 traced differently."""
 import json
 import os
+import shutil
+import subprocess
 import unittest
 from unittest import mock
 
@@ -8,7 +10,23 @@ from instruction_run import BUILDS, HERE, NO_VERDICT, OK, VIOLATION, Instruction
 
 CHECK = """sh -c 'set -- $(od -An -td8 -v -N72 "$0"); [ "$1" = 0 ] || [ "$9" = 7 ]'"""
 MARK = " rules=2"
-WARNING = "traced as in release 0.5.0"
+WARNING = "by the rules of release 0.5.0"
+
+# The store is in a function of the standard library.
+GO_JOB = """package main
+// #include <sys/mman.h>
+// static void flush(char* at) { __asm__ volatile("clflush %0" : "+m"(*at)); }
+import "C"
+import ("encoding/binary"; "os"; "syscall"; "unsafe")
+func main() {
+    file, _ := os.Create(os.Args[1])
+    file.Truncate(4096)
+    pool := (*[4096]byte)(C.mmap(nil, 4096, 3, syscall.MAP_SHARED, C.int(file.Fd()), 0))
+    binary.LittleEndian.PutUint64(pool[64:], 7)
+    binary.LittleEndian.PutUint64(pool[0:], 1)
+    C.flush((*C.char)(unsafe.Pointer(pool)))
+}
+"""
 
 
 class Tokens(InstructionRun):
@@ -17,16 +35,16 @@ class Tokens(InstructionRun):
         super().setUpClass()
         cls.compile(BUILDS[1], HERE / "lock_calls.c", "locks", "-Wl,-z,now")
 
-    def find(self, call):
-        said = self.crash(VIOLATION, f"./locks run {call} FILE", CHECK, "--fixes", "0",
+    def find(self, call, program="./locks run"):
+        said = self.crash(VIOLATION, f"{program} {call} FILE", CHECK, "--fixes", "0",
                           "--json", "report.json")
         token = json.loads((self.top / "report.json").read_text())["violations"][0]["replay"]
         self.assertIn(f"--replay '{token}'", said)
         return token
 
-    def replay(self, code, call, token):
+    def replay(self, code, call, token, program="./locks run"):
         image = self.file.with_name("replayed")
-        said = self.crash(code, f"./locks run {call} FILE", CHECK, "--replay", token,
+        said = self.crash(code, f"{program} {call} FILE", CHECK, "--replay", token,
                           "--image", image)
         if code == OK:
             self.assertEqual(image.read_bytes(), (self.images / "violation-1.image").read_bytes())
@@ -51,6 +69,16 @@ class Tokens(InstructionRun):
                 with mock.patch.dict(os.environ, CINNABAR_CRASH_FIRST_RULES="1"):
                     token = self.find(call)
                 self.assertIn(WARNING, self.replay(OK, call, token.removesuffix(MARK)))
+
+    @unittest.skipUnless(shutil.which("go"), "Go is not installed")
+    def test_a_run_whose_stores_have_other_names_needs_its_mark(self):
+        (self.top / "job.go").write_text(GO_JOB)
+        subprocess.run(["env", f"GOCACHE={self.top}/cache", "go", "build", "-o", "job", "job.go"],
+                       cwd=self.top, check=True)
+        token = self.find("", "./job")
+        self.assertTrue(token.endswith(MARK), token)
+        self.replay(OK, "", token, "./job")
+        self.assertIn(WARNING, self.replay(NO_VERDICT, "", token.removesuffix(MARK), "./job"))
 
 
 if __name__ == "__main__":

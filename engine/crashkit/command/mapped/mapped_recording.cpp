@@ -26,11 +26,12 @@ std::string take_missing_end(const Notes& notes, const NoteList& list) {
 
 // The tracer misses output that takes no system call of the workload, as with io_uring. The
 // preloaded library misses output that is overwritten, as by `echo >/dev/stdout`.
-MappedRecording::MappedRecording(const Notes& notes)
+MappedRecording::MappedRecording(const Notes& notes, Rules rules)
     : notes_(notes),
       path_(notes.path_of(kRecordingNote)),
       missing_end_(take_missing_end(notes, notes_)),
-      observations_(decode_observations(notes.take(kObservationsNote))) {
+      observations_(decode_observations(notes.take(kObservationsNote))),
+      names_(rules) {
     ::unlink(notes.path_of(kNoteFile).c_str());  // The environment may have secrets.
     summarise();
     std::string observed;

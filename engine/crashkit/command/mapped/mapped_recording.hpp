@@ -12,7 +12,7 @@ namespace cinnabar::crash::command {
 
 class MappedRecording {
   public:
-    explicit MappedRecording(const Notes& notes);
+    MappedRecording(const Notes& notes, Rules rules);
     ~MappedRecording() { remove(); }
     MappedRecording(const MappedRecording&) = delete;
     MappedRecording& operator=(const MappedRecording&) = delete;
@@ -21,6 +21,10 @@ class MappedRecording {
     bool exists() const { return ::access(path_.c_str(), F_OK) == 0; }
     bool has_ended() const { return has_ended_; }
     bool is_output_late() const { return is_output_late_; }
+    // Whether the other rules would have given another recording.
+    bool depends_on_rules() const {
+        return notes_.has(Note::Kind::rules_differ) || names_.depend_on_rules();
+    }
     // The lines are in the order in which they count.
     const std::string& output() const { return output_; }
     const NoteList& notes() const { return notes_; }

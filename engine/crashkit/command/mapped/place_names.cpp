@@ -47,8 +47,12 @@ std::string PlaceNames::own_caller_of(const InstructionPlace& place) {
 
 const std::vector<std::string>& PlaceNames::lines_of(const InstructionPlace::Frame& frame) {
     const auto [known, is_new] = lines_.try_emplace({frame.path, frame.address});
-    if (is_new && !frame.path.empty())
-        known->second = inlined_source_lines(frame.path, frame.address);
+    if (!is_new || frame.path.empty()) return known->second;
+    for (SourceLine& line : inlined_source_lines(frame.path, frame.address)) {
+        const bool is_of_runtime = line.owner == SourceLine::Owner::runtime;
+        depend_on_rules_ = depend_on_rules_ || is_of_runtime;
+        if (!is_of_runtime || rules_ == Rules::first) known->second.push_back(std::move(line.text));
+    }
     return known->second;
 }
 

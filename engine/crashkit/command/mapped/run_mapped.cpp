@@ -20,7 +20,7 @@
 #include "crashkit/mapped/mapped_subject.hpp"
 #include "crashkit/mapped/record/file_before.hpp"
 #include "crashkit/search/reply_remarks.hpp"
-#include "crashkit/trace/interrupted_waits.hpp"
+#include "crashkit/search/tracing_remarks.hpp"
 #include "os/interruption.hpp"
 #include "os/leftover_processes.hpp"
 
@@ -227,14 +227,14 @@ class CommandTest {
             });
         ::unlink(path.c_str());
         if (!ending) return fail(ending.error());
-        const auto recording = std::make_shared<MappedRecording>(notes);
+        const auto recording = std::make_shared<MappedRecording>(notes, rules_for(request_));
         if (os::Interruption::has_come()) return fail(Errc::io, "");
         if (!recording->exists() && commands_.recovery_continues_workload())
             return fail(Errc::not_found, "");  // It was the operations that stored to the image.
         if (!recording->exists()) return [](const Sink&) { return Result<void>(); };
         if (const auto whole = recording->check_complete(); !whole) return fail(whole.error());
         const NoteList& noted = recording->notes();
-        depends_on_rules_ = depends_on_rules_ || noted.has(Note::Kind::rules_differ);
+        depends_on_rules_ = depends_on_rules_ || recording->depends_on_rules();
         constexpr const char* kTwoPrograms =
             "two programs of the recovery command store to the image, and only one is traced";
         if (noted.has(Note::Kind::together)) return fail(Errc::io, kTwoPrograms);
@@ -264,7 +264,7 @@ class CommandTest {
     std::set<uint64_t> changes_;     // The dates at which side files change.
     uint64_t accepted_at_ = kNever;  // The earliest date with an image that was accepted.
     bool has_refused_ = false;
-    bool depends_on_rules_ = recording_.notes().has(Note::Kind::rules_differ);
+    bool depends_on_rules_ = recording_.depends_on_rules();
     std::set<std::string> failures_to_run_;
     std::optional<Error> error_;
     const os::LeftoverProcesses descendants_;
@@ -517,7 +517,7 @@ Result<Report> test_file(const RunRequest& request) {
     const FileBefore before(request.file);
     const SideFiles side_files(request.file);
     const auto ending = record_workload(request, **commands, before);
-    const MappedRecording recording(request.notes());
+    const MappedRecording recording(request.notes(), rules_for(request));
     if (const auto usable = check_recorded(request, ending, recording); !usable)
         return fail(usable.error());
     const auto other_files = side_files.remark(recording.notes().last(Note::Kind::path));
@@ -570,17 +570,17 @@ Result<void> replay_file(const RunRequest& request) {
     const auto commands = commands_of(request);
     if (!commands) return fail(commands.error());
     const auto ending = record_workload(request, **commands, FileBefore(request.file));
-    const MappedRecording recording(request.notes());
+    const MappedRecording recording(request.notes(), rules_for(request));
     if (auto usable = check_recorded(request, ending, recording); !usable) return usable;
     CommandTest test(request, **commands, recording);
     const auto subject = test.start();
     if (!subject) return fail(subject.error());
     const auto image = replay_mapped(*subject, line);
     if (os::Interruption::has_come()) return fail(Errc::io, os::Interruption::text());
-    if (test.depends_on_rules() && asks_for_first_rules(request))
+    if (test.depends_on_rules() && rules_for(request) == Rules::first)
         request.say("the token does not end in '" + std::string(kCurrentRulesMark.substr(1)) +
-                    "', so the program was traced as in release 0.5.0; its image may be one that "
-                    "no crash leaves: run the test again to check that");
+                    "', so it is replayed by the rules of release 0.5.0; run the test again to see "
+                    "whether this release finds its violation too");
     if (!image) return fail(image.error());
     return explain::write_file(request.replayed_file, image->view());
 }

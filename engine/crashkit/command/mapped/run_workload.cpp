@@ -41,7 +41,7 @@ void become_recorded(const RunRequest& request, const Recorded& program,
     ::setenv(kFileVariable, program.file.c_str(), 1);
     ::setenv(kNotesVariable, program.notes.prefix.c_str(), 1);
     ::setenv(kSectorVariable, std::to_string(request.options.sector_bytes).c_str(), 1);
-    if (asks_for_first_rules(request)) ::setenv(kFirstRulesVariable, "1", 1);
+    if (rules_for(request) == Rules::first) ::setenv(kFirstRulesVariable, "1", 1);
     if (request.traces_calls_only)
         ::setenv(kCallsOnlyVariable, "1", 1);
     else if (kCanTraceInstructions)  // libpmem2 then flushes by instructions instead of msync.

@@ -26,8 +26,9 @@ inline constexpr const char* kTransactionsRemark =
 // it is replayed by the rules of that release.
 inline constexpr std::string_view kCurrentRulesMark = " rules=2";
 
-inline bool asks_for_first_rules(const RunRequest& request) {
-    return !request.replay.empty() && request.replay.find(kCurrentRulesMark) == std::string::npos;
+inline Rules rules_for(const RunRequest& request) {
+    const bool has_mark = request.replay.find(kCurrentRulesMark) != std::string::npos;
+    return request.replay.empty() || has_mark ? Rules::current : Rules::first;
 }
 
 // A program that is recorded with the preloaded library.

@@ -18,7 +18,12 @@ inline constexpr const char* kNotesVariable = "CINNABAR_CRASH_NOTES";
 inline constexpr const char* kSectorVariable = "CINNABAR_CRASH_SECTOR_BYTES";
 // If it is set, the program's own instructions are not traced.
 inline constexpr const char* kCallsOnlyVariable = "CINNABAR_CRASH_CALLS_ONLY";
-// If it is set, the program is traced as release 0.5.0 did, for a replay token of that release.
+
+// Release 0.5.0 took fewer calls for fences, left a static libpmem to use msync, and named lines in
+// the standard libraries of Go and Rust. A replay token describes a recording, so the tokens of
+// that release need its rules.
+enum class Rules : uint8_t { first, current };
+// If it is set, the preloaded library follows the first rules.
 inline constexpr const char* kFirstRulesVariable = "CINNABAR_CRASH_FIRST_RULES";
 
 // The standard output of a workload.

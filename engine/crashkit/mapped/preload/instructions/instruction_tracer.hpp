@@ -26,10 +26,6 @@
 
 namespace cinnabar::crash::preload {
 
-// Release 0.5.0 took fewer calls for fences, and left a static libpmem to use msync. A replay token
-// describes a recording, so the tokens of that release need its rules.
-enum class Rules : uint8_t { first, current };
-
 class InstructionTracer final : public StoreTracer {
   public:
     InstructionTracer(Notes notes, Rules rules);

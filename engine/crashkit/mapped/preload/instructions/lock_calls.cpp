@@ -16,7 +16,7 @@
 
 namespace {
 
-using cinnabar::crash::preload::Rules;
+using cinnabar::crash::Rules;
 
 enum class MutexCall : uint8_t { lock, try_lock, timed_lock, unlock };
 

@@ -128,7 +128,7 @@ bool is_asked_by_static_libpmem(std::string_view name, const void* caller) {
     Dl_info object = {};
     return name == "PMEM_IS_PMEM_FORCE" && ::dladdr(caller, &object) != 0 &&
            std::strstr(object.dli_fname, "libpmem.so") == nullptr &&
-           InstructionTracer::follows(cinnabar::crash::preload::Rules::current);
+           InstructionTracer::follows(cinnabar::crash::Rules::current);
 }
 
 }  // namespace
