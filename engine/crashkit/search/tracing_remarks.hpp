@@ -4,8 +4,10 @@
 namespace cinnabar::crash {
 
 inline constexpr const char* kInterruptedWaitRemark =
-    "limit: a process with several threads got a signal that it ignores, such as SIGCHLD, which "
-    "can make a wait such as epoll_wait fail with EINTR while the process is traced; if the "
-    "workload fails only under this command, repeat that call, or block the signal in all threads";
+    "limit: while a process with several threads is traced, another thread may take the main "
+    "thread's signal, and an ignored signal such as SIGCHLD can make a wait fail with EINTR; if "
+    "the "
+    "workload fails only under this command, block signals in its other threads, and repeat that "
+    "wait";
 
 }  // namespace cinnabar::crash

@@ -148,8 +148,10 @@ void undo_restart([[maybe_unused]] pid_t thread, [[maybe_unused]] const Interrup
 #if defined(__x86_64__)
     constexpr uint64_t kInstructionBytes = 2;
     change_registers(thread, [&](user_regs_struct& registers) {
+        const std::array<uint64_t, 4> arguments{registers.rdi, registers.rsi, registers.rdx,
+                                                registers.r10};
         if (registers.rip + kInstructionBytes != call.return_address ||
-            registers.rax != call.number)
+            registers.rax != call.number || arguments != call.arguments)
             return;
         registers.rip = call.return_address;
         registers.rax = static_cast<uint64_t>(-EINTR);

@@ -83,6 +83,7 @@ std::function<void()> InterruptedWaits::before_call(pid_t thread, uint64_t numbe
     const bool continues = continuing_.erase(thread) != 0;
     const auto argument = timeout_argument_of(number);
     const auto timeout = argument ? argument->read(thread, arguments) : std::nullopt;
+    if (!argument) wakeups_.forget(thread);
     if (!argument || !timeout) return {};
     const Clock::time_point now = Clock::now();
     if (continues) return argument->replace(thread, std::max(deadlines_[thread], now) - now);
@@ -92,17 +93,22 @@ std::function<void()> InterruptedWaits::before_call(pid_t thread, uint64_t numbe
 
 void InterruptedWaits::before_signal(pid_t thread, int signal) {
     const SignalState state = signal_state_of(thread);
-    if (!may_have_missed_one_ && (state.ignored & bit_of_signal(signal)) != 0)
+    if ((state.handled & bit_of_signal(signal)) != 0) return before_handler(thread, signal);
+    if (!may_have_missed_one_ && signal != SIGPIPE && (state.ignored & bit_of_signal(signal)) != 0)
         may_have_missed_one_ = !other_threads_of(thread).empty();
-    if ((state.handled & bit_of_signal(signal)) == 0) return restart(thread);
-    continuing_.erase(thread);
-    // A handler that ran just before the call starts again would not end the wait.
-    if (const auto call = last_restarts_.find(thread); call != last_restarts_.end())
-        undo_restart(thread, call->second);
+    restart(thread);
 }
 
-void InterruptedWaits::after_continuing(pid_t thread) {
-    if (paused_.erase(thread) == 0) restart(thread);
+void InterruptedWaits::before_handler(pid_t thread, int signal) {
+    continuing_.erase(thread);
+    // A handler that runs just before the call starts again would not end the wait.
+    if (const auto call = last_restarts_.extract(thread)) undo_restart(thread, call.mapped());
+    if (wakeups_.before_handler(thread, signal)) may_have_missed_one_ = true;
+}
+
+void InterruptedWaits::after_trap(pid_t thread) {
+    const bool was_paused = paused_.erase(thread) != 0;
+    if (!wakeups_.take_interruption(thread) && !was_paused) restart(thread);
 }
 
 void InterruptedWaits::restart(pid_t thread) {
@@ -137,6 +143,7 @@ void InterruptedWaits::thread_ended(pid_t thread) {
     restarted_.erase(thread);
     last_restarts_.erase(thread);
     paused_.erase(thread);
+    wakeups_.forget(thread);
 }
 
 }  // namespace cinnabar::crash

@@ -7,7 +7,7 @@
 // timeout, but only once, because it might otherwise never end.
 //
 // A wait without a timeout is not stopped at its start or end. While a thread is stopped, another
-// one takes the signals of its process, and SignalRoutes passes on only those of the main thread.
+// one takes the signals of its process, and MissedWakeups makes up for that only in part.
 //
 // The kernel wakes one thread for a signal of the process, but any thread may take it. One that
 // continues from a stop would do so, and the woken thread would get EINTR unseen. So a stopped
@@ -26,6 +26,7 @@
 #include <sys/types.h>
 
 #include "crashkit/trace/injection.hpp"
+#include "crashkit/trace/missed_wakeups.hpp"
 
 namespace cinnabar::crash {
 
@@ -35,25 +36,30 @@ class InterruptedWaits {
     std::function<void()> before_call(pid_t thread, uint64_t number,
                                       std::span<const uint64_t, 6> arguments);
     void before_signal(pid_t thread, int signal);
-    // For a thread whose signal is not delivered.
-    void restart(pid_t thread);
-    // SIGCONT stops every traced thread. Without a tracer, it ends a wait only after a pause.
     void note_pause(pid_t thread) { paused_.insert(thread); }
-    void after_continuing(pid_t thread);
+    // For any other PTRACE_EVENT_STOP. SIGCONT causes one in every traced thread, but without a
+    // tracer it ends a wait only after a pause.
+    void after_trap(pid_t thread);
     // While it returns true, the thread should stay stopped.
     static bool would_take_signal_of_other(pid_t thread);
     void thread_ended(pid_t thread);
+    // It is for no thread in particular, and should be called several times a second.
+    void interrupt_overdue() { wakeups_.interrupt_overdue(); }
 
-    // Whether a process with several threads has had an ignored signal.
+    // Whether a process with several threads has had a signal that may have taken another course.
     bool may_have_missed_one() const { return may_have_missed_one_; }
 
   private:
     using Clock = std::chrono::steady_clock;
 
-    std::map<pid_t, Clock::time_point> deadlines_;  // Of each thread's last sleep.
-    std::set<pid_t> continuing_;                    // Their sleep is about to start again.
-    std::map<pid_t, uint64_t> restarted_;           // The number of each thread's other call.
-    std::map<pid_t, InterruptedCall> last_restarts_;
+    void restart(pid_t thread);
+    void before_handler(pid_t thread, int signal);
+
+    std::map<pid_t, Clock::time_point> deadlines_;    // Of each thread's last sleep.
+    std::set<pid_t> continuing_;                      // Their sleep is about to start again.
+    std::map<pid_t, uint64_t> restarted_;             // The number of each thread's other call.
+    std::map<pid_t, InterruptedCall> last_restarts_;  // Until the thread's next handler.
+    MissedWakeups wakeups_;
     std::set<pid_t> paused_;
     bool may_have_missed_one_ = false;
 };

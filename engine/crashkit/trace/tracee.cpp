@@ -70,7 +70,6 @@ SignalState signal_state_of(pid_t thread) {
     for (std::string line; std::getline(status, line);) {
         const auto mask = [&] { return std::stoull(line.substr(line.find(':') + 1), nullptr, 16); };
         if (line.starts_with("State:\tR")) state.is_running = true;
-        if (line.starts_with("State:\tZ")) state.has_ended = true;
         if (line.starts_with("ShdPnd:")) state.pending_for_process = mask();
         if (line.starts_with("SigBlk:")) state.blocked = mask();
         if (line.starts_with("SigIgn:")) state.ignored = mask() | kIgnoredByDefault;

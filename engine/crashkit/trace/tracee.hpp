@@ -45,7 +45,6 @@ constexpr uint64_t bit_of_signal(int signal) {
 
 struct SignalState {
     bool is_running = false;  // It may also be waiting for a processor.
-    bool has_ended = false;
     uint64_t pending_for_process = 0;
     uint64_t blocked = 0;
     uint64_t handled = 0;

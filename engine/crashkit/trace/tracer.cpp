@@ -22,7 +22,6 @@
 #include "crashkit/trace/injection.hpp"
 #include "crashkit/trace/interrupted_waits.hpp"
 #include "crashkit/trace/paths.hpp"
-#include "crashkit/trace/signal_routes.hpp"
 #include "crashkit/trace/submission.hpp"
 #include "os/file.hpp"
 
@@ -100,6 +99,7 @@ class Session {
             if (thread < 0) return finish(ending_.value_or(Ending()));
             if (thread > 0) handle(thread, status);
             std::erase_if(held_, try_to_resume);
+            waits_.interrupt_overdue();
             enter_waiting();
             if (is_killed_) return finish({Ending::Kind::killed, 0});
             if (ending_ && !job_.waits_for_descendants) return finish(*ending_);
@@ -180,7 +180,6 @@ class Session {
                 ending_ = WIFEXITED(status) ? Ending{Ending::Kind::exited, WEXITSTATUS(status)}
                                             : Ending{Ending::Kind::signalled, WTERMSIG(status)};
             deaths_.thread_ended(thread, status);
-            routes_.thread_ended(thread);
             threads_.erase(thread);
             abandon(thread);
             observer_.thread_ended(thread);
@@ -236,7 +235,7 @@ class Session {
             waits_.note_pause(thread);
             return resume(thread, PTRACE_LISTEN);
         }
-        if (event == PTRACE_EVENT_STOP) waits_.after_continuing(thread);
+        if (event == PTRACE_EVENT_STOP) waits_.after_trap(thread);
         if (event == PTRACE_EVENT_EXEC) {
             // A thread that calls exec takes the number of the leader, whose end is not reported.
             unsigned long former = 0;
@@ -247,10 +246,6 @@ class Session {
         if (unsigned long child = 0; (event == PTRACE_EVENT_FORK || event == PTRACE_EVENT_VFORK) &&
                                      ::ptrace(PTRACE_GETEVENTMSG, thread, nullptr, &child) == 0)
             observer_.process_started(static_cast<pid_t>(child));
-        if (event == 0 && routes_.pass_to_main_thread(thread, signal)) {
-            waits_.restart(thread);
-            return go_on(thread);
-        }
         if (event == 0) {
             observer_.before_signal(signal);
             deaths_.before_signal(thread, signal);
@@ -384,7 +379,6 @@ class Session {
     Deaths deaths_;
     NewBootId boot_id_;
     InterruptedWaits waits_;
-    SignalRoutes routes_;
     bool is_killed_ = false;
     std::set<pid_t> threads_;
     std::map<pid_t, Followed> followed_;

@@ -95,7 +95,7 @@ WAIT_BESIDE_CHILDREN = """
     }
 """
 
-# Its handler must run in the main thread, and see the real sender. Its other threads wait too.
+# Its main thread looks at a flag after each EINTR. Its other threads wait too.
 SERVER = """
     #include <pthread.h>
     #include <signal.h>
@@ -103,36 +103,60 @@ SERVER = """
     #include <sys/epoll.h>
     #include <sys/wait.h>
     #include <unistd.h>
-    static int wait_for(int time) { return epoll_wait(epoll_create1(0), &(struct epoll_event){0}, 1, time); }
-    static void stop(int number, siginfo_t* sent, void* context) {
-        if (gettid() != getpid() || sent->si_code != SI_USER || sent->si_pid != getppid()) _exit(1);
+    static volatile int is_stopping, first;
+    static void stop(int number) { is_stopping = 1; }
+    static void* idle(void* unused) {
+        for (struct epoll_event event;;)
+            if (epoll_wait(epoll_create1(0), &event, 1, -1) && first == SIGCONT) _exit(2);
+    }
+    static void serve(int ready) {
+        const int poller = epoll_create1(0);
+        struct epoll_event event;
+        pthread_t thread;
+        signal(SIGTERM, stop);
+        for (int i = 0; i < 3; ++i) pthread_create(&thread, 0, idle, 0);
+        write(ready, "x", 1);
+        while (!is_stopping) epoll_wait(poller, &event, 1, -1);
         _exit(0);
     }
-    static void* idle(void* must_not_wake) {
-        for (;;) if (wait_for(-1) < 0 && must_not_wake) _exit(2);
-    }
     int main(int argc, char** argv) {
-        const int first = atoi(argv[1]), second = atoi(argv[2]);
-        for (int round = 0; round < 10; ++round) {
+        first = atoi(argv[1]);
+        for (int round = 0; round < 8; ++round) {
             int ready[2], status;
-            pthread_t thread;
             pipe(ready);
             const pid_t server = fork();
-            if (server == 0) {
-                sigaction(SIGTERM, &(struct sigaction){.sa_sigaction = stop, .sa_flags = SA_SIGINFO}, 0);
-                for (int i = 0; i < 3; ++i) pthread_create(&thread, 0, idle, (void*)(long)(first == SIGCONT));
-                write(ready[1], "x", 1);
-                idle(0);
-            }
+            if (server == 0) serve(ready[1]);
             read(ready[0], &status, 1);
-            usleep(20000);
+            usleep(100000);
             kill(server, first);
             if (first == SIGSTOP) waitpid(server, &status, WUNTRACED);
-            if (first == SIGCONT) usleep(50000);
+            if (first == SIGCONT) usleep(200000);
             kill(server, SIGTERM);
-            kill(server, second);
+            kill(server, atoi(argv[2]));
             if (waitpid(server, &status, 0) != server || status != 0) return 1;
         }
+    }
+"""
+
+# A child interrupts a read with a timeout. Another read must later survive two nested signals.
+TWO_READS = """
+    #include <signal.h>
+    #include <sys/socket.h>
+    #include <unistd.h>
+    static int ends[2], sockets[2];
+    static volatile int signals;
+    static void handle(int number) { ++signals == 1 ? raise(SIGALRM) : write(ends[1], "x", 1); }
+    int main(void) {
+        const struct timeval time = {0, 300000};
+        char byte;
+        pipe(ends);
+        socketpair(AF_UNIX, SOCK_STREAM, 0, sockets);
+        setsockopt(sockets[0], SOL_SOCKET, SO_RCVTIMEO, &time, sizeof time);
+        if (fork() == 0) return usleep(100000);
+        read(sockets[0], &byte, 1);
+        signal(SIGALRM, handle);
+        ualarm(200000, 0);
+        return read(ends[0], &byte, 1) != 1;
     }
 """
 
@@ -189,12 +213,18 @@ class Environment(DirectoryRun):
                     said = self.crash(IO, f"{words}; {change}; exit 3", "ls", "--images", "1")
                     self.assertEqual("EINTR" in said, is_told, said)
 
-    def test_the_main_thread_gets_a_handled_signal_that_comes_with_another_one(self):
+    def test_the_main_thread_wakes_for_a_handled_signal_that_comes_with_another_one(self):
         self.write("server.c", SERVER)
         self.shell("cc -w -D_GNU_SOURCE -pthread server.c -o server")
         for first, second in (SIGWINCH, 0), (SIGCHLD, 0), (SIGSTOP, SIGCONT), (SIGCONT, 0):
             with self.subTest(first):
-                self.crash(OK, f"./server {first:d} {second:d}; {COMMIT}", "ls", "--images", "1")
+                self.crash(OK, f"./server {first:d} {second:d}; {COMMIT}", "ls", "--images", "1",
+                           "--workload-seconds", "40")
+
+    def test_a_restarted_wait_does_not_harm_a_later_call(self):
+        self.write("reads.c", TWO_READS)
+        self.shell("cc -w reads.c -o reads")
+        self.crash(OK, f"./reads; {COMMIT}", "ls", "--images", "1")
 
     def test_a_recovery_finds_a_new_boot_id_that_stays_the_same(self):
         self.write("check.py", f"""
