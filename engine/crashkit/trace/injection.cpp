@@ -21,6 +21,8 @@ namespace {
 
 constexpr uint64_t kCachePageBytes = 4096;
 constexpr size_t kWordBytes = sizeof(uint64_t);
+[[maybe_unused]] constexpr int64_t kRestartWithoutHandler =
+    514;  // The kernel calls it ERESTARTNOHAND.
 
 // A thread may be killed at any moment. Its end is then reported next.
 template <class T>
@@ -137,7 +139,6 @@ std::optional<uint64_t> number_of_call([[maybe_unused]] pid_t thread) {
 
 void restart_call_unless_handled([[maybe_unused]] pid_t thread) {
 #if defined(__x86_64__)
-    constexpr int64_t kRestartWithoutHandler = 514;  // The kernel calls it ERESTARTNOHAND.
     change_registers(thread, [](user_regs_struct& registers) {
         registers.rax = static_cast<uint64_t>(-kRestartWithoutHandler);
     });
@@ -150,10 +151,14 @@ void undo_restart([[maybe_unused]] pid_t thread, [[maybe_unused]] const Interrup
     change_registers(thread, [&](user_regs_struct& registers) {
         const std::array<uint64_t, 4> arguments{registers.rdi, registers.rsi, registers.rdx,
                                                 registers.r10};
-        if (registers.rip + kInstructionBytes != call.return_address ||
-            registers.rax != call.number || arguments != call.arguments)
-            return;
+        const bool will_restart = registers.rip == call.return_address &&
+                                  registers.orig_rax == call.number &&
+                                  registers.rax == static_cast<uint64_t>(-kRestartWithoutHandler);
+        const bool has_restarted = registers.rip + kInstructionBytes == call.return_address &&
+                                   registers.rax == call.number;
+        if (arguments != call.arguments || !(will_restart || has_restarted)) return;
         registers.rip = call.return_address;
+        registers.orig_rax = call.number;
         registers.rax = static_cast<uint64_t>(-EINTR);
     });
 #endif

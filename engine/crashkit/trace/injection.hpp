@@ -31,7 +31,7 @@ struct InterruptedCall {
 // has failed with EINTR, but only on x86-64. All throw Error.
 std::optional<InterruptedCall> interrupted_call(pid_t thread);
 void restart_call_unless_handled(pid_t thread);
-// If the thread's next instruction makes this call again, the call fails with EINTR instead.
+// If the thread is about to make this call again, the call fails with EINTR instead.
 void undo_restart(pid_t thread, const InterruptedCall& call);
 
 // The call at whose start or end a thread has stopped, but only on x86-64. Throws Error.

@@ -74,6 +74,21 @@ bool is_stopped_in_wait(pid_t thread) {
     return number && (timeout_argument_of(*number) || interrupted_call(thread));
 }
 
+// The woken thread is running, or has stopped at the start or end of its wait.
+// One that keeps its EINTR anyway does not count, and may be waiting for this thread's handler.
+bool would_take_signal_of_other(pid_t thread, const MissedWakeups& wakeups) {
+    if (!could_take_signal_of_process(thread) || interrupted_call(thread)) return false;
+    const SignalState own = signal_state_of(thread);
+    const uint64_t signals = own.pending_for_process & own.ignored & ~own.blocked;
+    const bool yields_to_stopped = !is_stopped_in_wait(thread);
+    const auto is_woken = [&](pid_t other) {
+        const SignalState state = signal_state_of(other);
+        return (signals & ~state.blocked) != 0 && !wakeups.has_missed_signal(other) &&
+               (state.is_running || (yields_to_stopped && is_stopped_in_wait(other)));
+    };
+    return signals != 0 && std::ranges::any_of(other_threads_of(thread), is_woken);
+}
+
 }  // namespace
 
 std::function<void()> InterruptedWaits::before_call(pid_t thread, uint64_t number,
@@ -83,7 +98,6 @@ std::function<void()> InterruptedWaits::before_call(pid_t thread, uint64_t numbe
     const bool continues = continuing_.erase(thread) != 0;
     const auto argument = timeout_argument_of(number);
     const auto timeout = argument ? argument->read(thread, arguments) : std::nullopt;
-    if (!argument) wakeups_.forget(thread);
     if (!argument || !timeout) return {};
     const Clock::time_point now = Clock::now();
     if (continues) return argument->replace(thread, std::max(deadlines_[thread], now) - now);
@@ -94,26 +108,33 @@ std::function<void()> InterruptedWaits::before_call(pid_t thread, uint64_t numbe
 void InterruptedWaits::before_signal(pid_t thread, int signal) {
     const SignalState state = signal_state_of(thread);
     if ((state.handled & bit_of_signal(signal)) != 0) return before_handler(thread, signal);
-    if (!may_have_missed_one_ && signal != SIGPIPE && (state.ignored & bit_of_signal(signal)) != 0)
+    if ((state.ignored & bit_of_signal(signal)) == 0) return;  // It stops or kills the process.
+    if (!may_have_missed_one_ && signal != SIGPIPE)
         may_have_missed_one_ = !other_threads_of(thread).empty();
     restart(thread);
 }
 
 void InterruptedWaits::before_handler(pid_t thread, int signal) {
-    continuing_.erase(thread);
-    // A handler that runs just before the call starts again would not end the wait.
-    if (const auto call = last_restarts_.extract(thread)) undo_restart(thread, call.mapped());
+    cancel_restart(thread);  // A handler just before the call's new start would not end the wait.
     if (wakeups_.before_handler(thread, signal)) may_have_missed_one_ = true;
 }
 
 void InterruptedWaits::after_trap(pid_t thread) {
     const bool was_paused = paused_.erase(thread) != 0;
-    if (!wakeups_.take_interruption(thread) && !was_paused) restart(thread);
+    if (wakeups_.has_missed_signal(thread))
+        cancel_restart(thread);
+    else if (!was_paused)
+        restart(thread);
+}
+
+void InterruptedWaits::cancel_restart(pid_t thread) {
+    continuing_.erase(thread);
+    if (const auto call = last_restarts_.extract(thread)) undo_restart(thread, call.mapped());
 }
 
 void InterruptedWaits::restart(pid_t thread) {
     const auto call = interrupted_call(thread);
-    if (!call) return;
+    if (!call || wakeups_.has_missed_signal(thread)) return;
     if (const auto argument = timeout_argument_of(call->number)) {
         if (argument->read(thread, call->arguments)) continuing_.insert(thread);
     } else if (!restarted_.emplace(thread, call->number).second) {
@@ -121,20 +142,12 @@ void InterruptedWaits::restart(pid_t thread) {
     }
     restart_call_unless_handled(thread);
     last_restarts_[thread] = *call;
+    wakeups_.note_restart(thread);
 }
 
-// The woken thread is running, or has stopped at the start or end of its wait.
-bool InterruptedWaits::would_take_signal_of_other(pid_t thread) {
-    if (!could_take_signal_of_process(thread) || interrupted_call(thread)) return false;
-    const SignalState own = signal_state_of(thread);
-    const uint64_t signals = own.pending_for_process & own.ignored & ~own.blocked;
-    const bool yields_to_stopped = !is_stopped_in_wait(thread);
-    const auto is_woken = [&](pid_t other) {
-        const SignalState state = signal_state_of(other);
-        return (signals & ~state.blocked) != 0 &&
-               (state.is_running || (yields_to_stopped && is_stopped_in_wait(other)));
-    };
-    return signals != 0 && std::ranges::any_of(other_threads_of(thread), is_woken);
+bool InterruptedWaits::should_stay_stopped(pid_t thread) const {
+    return (wakeups_.waits_for_handler(thread) && interrupted_call(thread)) ||
+           would_take_signal_of_other(thread, wakeups_);
 }
 
 void InterruptedWaits::thread_ended(pid_t thread) {
@@ -143,7 +156,7 @@ void InterruptedWaits::thread_ended(pid_t thread) {
     restarted_.erase(thread);
     last_restarts_.erase(thread);
     paused_.erase(thread);
-    wakeups_.forget(thread);
+    wakeups_.thread_ended(thread);
 }
 
 }  // namespace cinnabar::crash

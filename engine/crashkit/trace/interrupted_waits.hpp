@@ -40,11 +40,8 @@ class InterruptedWaits {
     // For any other PTRACE_EVENT_STOP. SIGCONT causes one in every traced thread, but without a
     // tracer it ends a wait only after a pause.
     void after_trap(pid_t thread);
-    // While it returns true, the thread should stay stopped.
-    static bool would_take_signal_of_other(pid_t thread);
+    bool should_stay_stopped(pid_t thread) const;
     void thread_ended(pid_t thread);
-    // It is for no thread in particular, and should be called several times a second.
-    void interrupt_overdue() { wakeups_.interrupt_overdue(); }
 
     // Whether a process with several threads has had a signal that may have taken another course.
     bool may_have_missed_one() const { return may_have_missed_one_; }
@@ -53,6 +50,7 @@ class InterruptedWaits {
     using Clock = std::chrono::steady_clock;
 
     void restart(pid_t thread);
+    void cancel_restart(pid_t thread);
     void before_handler(pid_t thread, int signal);
 
     std::map<pid_t, Clock::time_point> deadlines_;    // Of each thread's last sleep.

@@ -12,39 +12,55 @@ namespace cinnabar::crash {
 
 namespace {
 
-// Other signals belong to one thread, such as SIGPIPE and SIGPROF, or prefer another, as SIGCHLD.
-bool prefers_main_thread(pid_t thread, int signal) {
-    constexpr std::array kSignals{SIGTERM, SIGINT,  SIGHUP,  SIGQUIT,
-                                  SIGUSR1, SIGUSR2, SIGALRM, SIGWINCH};
+// The tracer may learn of two simultaneous stops so far apart.
+constexpr std::chrono::milliseconds kReportDelayMax(200);
+constexpr std::chrono::milliseconds kTimeForHandler(30);
+
+enum class Receiver : uint8_t { this_thread, main_thread, unknown };
+
+// A timer or sigqueue may have named this thread, and SIGCHLD prefers the child's parent.
+Receiver receiver_without_tracer(pid_t thread, int signal) {
+    constexpr std::array kOfThread{SIGPIPE, SIGXFSZ, SIGXCPU, SIGPROF, SIGVTALRM, SIGSEGV,
+                                   SIGBUS,  SIGTRAP, SIGILL,  SIGFPE,  SIGSYS};
     siginfo_t sent = {};
-    return std::ranges::count(kSignals, signal) != 0 &&
-           ::ptrace(PTRACE_GETSIGINFO, thread, nullptr, &sent) == 0 && sent.si_code != SI_TKILL;
+    if (std::ranges::count(kOfThread, signal) != 0 ||
+        ::ptrace(PTRACE_GETSIGINFO, thread, nullptr, &sent) != 0 || sent.si_code == SI_TKILL)
+        return Receiver::this_thread;
+    const bool is_of_kernel = sent.si_code == SI_KERNEL && signal != SIGIO && signal != SIGURG;
+    return sent.si_code == SI_USER || is_of_kernel ? Receiver::main_thread : Receiver::unknown;
 }
 
 }  // namespace
 
+// For a signal of an unknown receiver, the main thread only gets back an EINTR that was hidden.
 bool MissedWakeups::before_handler(pid_t thread, int signal) {
-    constexpr std::chrono::milliseconds kTimeForHandler(50);
-    if (!prefers_main_thread(thread, signal)) return false;
+    const Receiver receiver = receiver_without_tracer(thread, signal);
+    if (receiver == Receiver::this_thread) return false;
     const pid_t main = ancestry_of(thread).process;
     if (main == thread || (signal_state_of(main).blocked & bit_of_signal(signal)) != 0)
         return false;
-    due_.try_emplace(main, Clock::now() + kTimeForHandler);
-    return true;
+    missed_signals_[main] = Clock::now();
+    if (receiver == Receiver::main_thread || is_recent(restarts_, main, kReportDelayMax))
+        ::ptrace(PTRACE_INTERRUPT, main, nullptr, nullptr);
+    return receiver == Receiver::main_thread;
 }
 
-void MissedWakeups::forget(pid_t thread) {
-    due_.erase(thread);
-    interrupted_.erase(thread);
+void MissedWakeups::thread_ended(pid_t thread) {
+    restarts_.erase(thread);
+    missed_signals_.erase(thread);
 }
 
-void MissedWakeups::interrupt_overdue() {
-    std::erase_if(due_, [this](const auto& due) {
-        if (Clock::now() < due.second) return false;
-        if (::ptrace(PTRACE_INTERRUPT, due.first, nullptr, nullptr) == 0)
-            interrupted_.insert(due.first);
-        return true;
-    });
+bool MissedWakeups::has_missed_signal(pid_t thread) const {
+    return is_recent(missed_signals_, thread, kReportDelayMax);
+}
+
+bool MissedWakeups::waits_for_handler(pid_t thread) const {
+    return is_recent(missed_signals_, thread, kTimeForHandler);
+}
+
+bool MissedWakeups::is_recent(const LastTimes& times, pid_t thread, Clock::duration age_max) {
+    const auto last = times.find(thread);
+    return last != times.end() && Clock::now() < last->second + age_max;
 }
 
 }  // namespace cinnabar::crash

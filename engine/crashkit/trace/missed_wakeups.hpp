@@ -3,8 +3,8 @@
 // The kernel gives a signal of the process to the main thread, unless that thread blocks it. A
 // server relies on this if its handler sets a flag, and its loop looks at the flag after EINTR. But
 // another thread takes the signal if the tracer has stopped the main thread, or has just resumed
-// the other one. The main thread's wait then gets its EINTR a little later, when the handler has
-// probably set the flag. That works for the calls which any stop interrupts, such as epoll_wait.
+// the other one. The main thread is then interrupted, before the handler runs. If it is in a call
+// that any stop ends, such as epoll_wait, it keeps that EINTR and gives the handler some time.
 //
 // The signal itself is not passed on, because that would change its sender, and the main thread may
 // block it meanwhile.
@@ -14,28 +14,31 @@
 
 #include <chrono>
 #include <map>
-#include <set>
 
 namespace cinnabar::crash {
 
 class MissedWakeups {
   public:
-    // For a thread that has stopped before a handled signal. It returns whether that thread has
-    // taken it in place of the main thread.
+    // For a thread that has stopped before a handled signal. It returns whether the signal was
+    // surely meant for the main thread, and this is another one.
     bool before_handler(pid_t thread, int signal);
-    // For a thread that has ended, or has gone on to a call that is no wait.
-    void forget(pid_t thread);
+    // The tracer has hidden an EINTR from the thread.
+    void note_restart(pid_t thread) { restarts_[thread] = Clock::now(); }
+    void thread_ended(pid_t thread);
 
-    // It should be called several times a second. Each thread then reports PTRACE_EVENT_STOP.
-    void interrupt_overdue();
-    // For that stop. It returns whether the thread's call must keep its EINTR.
-    bool take_interruption(pid_t thread) { return interrupted_.erase(thread) != 0; }
+    // While this is true, no EINTR may be hidden from the thread.
+    bool has_missed_signal(pid_t thread) const;
+    // While this is true, the thread should not see its EINTR yet.
+    bool waits_for_handler(pid_t thread) const;
 
   private:
     using Clock = std::chrono::steady_clock;
+    using LastTimes = std::map<pid_t, Clock::time_point>;
 
-    std::map<pid_t, Clock::time_point> due_;
-    std::set<pid_t> interrupted_;
+    static bool is_recent(const LastTimes& times, pid_t thread, Clock::duration age_max);
+
+    LastTimes restarts_;
+    LastTimes missed_signals_;
 };
 
 }  // namespace cinnabar::crash

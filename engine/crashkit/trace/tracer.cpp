@@ -98,8 +98,7 @@ class Session {
             const pid_t thread = ::waitpid(-1, &status, WNOHANG | __WALL);
             if (thread < 0) return finish(ending_.value_or(Ending()));
             if (thread > 0) handle(thread, status);
-            std::erase_if(held_, try_to_resume);
-            waits_.interrupt_overdue();
+            std::erase_if(held_, [this](const Resumption& next) { return try_to_resume(next); });
             enter_waiting();
             if (is_killed_) return finish({Ending::Kind::killed, 0});
             if (ending_ && !job_.waits_for_descendants) return finish(*ending_);
@@ -158,7 +157,7 @@ class Session {
 
     void sleep() {
         std::array<pollfd, 2> both{{{signals_.get(), POLLIN, 0}, {output_.get(), POLLIN, 0}}};
-        ::poll(both.data(), both.size(), kPollMilliseconds);
+        ::poll(both.data(), both.size(), held_.empty() ? kPollMilliseconds : 1);
         signalfd_siginfo signal = {};
         if (both[0].revents != 0 && ::read(signals_.get(), &signal, sizeof signal) < 0) return;
         if (both[1].revents != 0) read_output();
@@ -200,9 +199,8 @@ class Session {
     }
 
     // A thread may be killed at any moment, so a failure is not an error. Its end is reported next.
-    static bool try_to_resume(const Resumption& next) {
-        if (InterruptedWaits::would_take_signal_of_other(next.thread) &&
-            TraceClock::now() < next.latest)
+    bool try_to_resume(const Resumption& next) const {
+        if (waits_.should_stay_stopped(next.thread) && TraceClock::now() < next.latest)
             return false;
         ::ptrace(next.how, next.thread, nullptr, next.signal);
         return true;
@@ -385,7 +383,8 @@ class Session {
     pid_t alone_ = 0;            // The thread whose call excludes all others.
     std::deque<pid_t> waiting_;  // These threads are stopped at the start of a call.
     std::map<pid_t, TraceClock::time_point> postponed_;  // These join them at that time.
-    std::vector<Resumption> held_;  // These threads wait for another one to take a signal.
+    std::vector<Resumption>
+        held_;  // These threads wait for another one to take or handle a signal.
 };
 
 }  // namespace

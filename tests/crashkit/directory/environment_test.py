@@ -2,7 +2,7 @@
 import os
 import shutil
 import unittest
-from signal import SIGCHLD, SIGCONT, SIGSTOP, SIGWINCH
+from signal import SIGCHLD, SIGCONT, SIGSTOP, SIGTERM, SIGWINCH
 
 from directory_run import CHECK_LINES, IO, OK, PYTHON, VIOLATION, DirectoryRun
 
@@ -103,7 +103,7 @@ SERVER = """
     #include <sys/epoll.h>
     #include <sys/wait.h>
     #include <unistd.h>
-    static volatile int is_stopping, first;
+    static volatile int is_stopping, first, second;
     static void stop(int number) { is_stopping = 1; }
     static void* idle(void* unused) {
         for (struct epoll_event event;;)
@@ -113,7 +113,7 @@ SERVER = """
         const int poller = epoll_create1(0);
         struct epoll_event event;
         pthread_t thread;
-        signal(SIGTERM, stop);
+        signal(second, stop);
         for (int i = 0; i < 3; ++i) pthread_create(&thread, 0, idle, 0);
         write(ready, "x", 1);
         while (!is_stopping) epoll_wait(poller, &event, 1, -1);
@@ -121,6 +121,7 @@ SERVER = """
     }
     int main(int argc, char** argv) {
         first = atoi(argv[1]);
+        second = atoi(argv[2]);
         for (int round = 0; round < 8; ++round) {
             int ready[2], status;
             pipe(ready);
@@ -131,8 +132,8 @@ SERVER = """
             kill(server, first);
             if (first == SIGSTOP) waitpid(server, &status, WUNTRACED);
             if (first == SIGCONT) usleep(200000);
-            kill(server, SIGTERM);
-            kill(server, atoi(argv[2]));
+            kill(server, second);
+            if (first == SIGSTOP && second != SIGCONT) kill(server, SIGCONT);
             if (waitpid(server, &status, 0) != server || status != 0) return 1;
         }
     }
@@ -157,6 +158,28 @@ TWO_READS = """
         signal(SIGALRM, handle);
         ualarm(200000, 0);
         return read(ends[0], &byte, 1) != 1;
+    }
+"""
+
+# A signal for one thread must not end the wait of the main thread.
+WORKER_SIGNAL = """
+    #include <pthread.h>
+    #include <signal.h>
+    #include <sys/epoll.h>
+    #include <unistd.h>
+    static void handle(int number) {}
+    static void* work(void* unused) {
+        usleep(100000);
+        pthread_sigqueue(pthread_self(), SIGUSR1, (union sigval){0});
+        pthread_kill(pthread_self(), SIGUSR1);
+        return unused;
+    }
+    int main(void) {
+        struct epoll_event event;
+        pthread_t thread;
+        signal(SIGUSR1, handle);
+        pthread_create(&thread, 0, work, 0);
+        return epoll_wait(epoll_create1(0), &event, 1, 500);
     }
 """
 
@@ -216,10 +239,16 @@ class Environment(DirectoryRun):
     def test_the_main_thread_wakes_for_a_handled_signal_that_comes_with_another_one(self):
         self.write("server.c", SERVER)
         self.shell("cc -w -D_GNU_SOURCE -pthread server.c -o server")
-        for first, second in (SIGWINCH, 0), (SIGCHLD, 0), (SIGSTOP, SIGCONT), (SIGCONT, 0):
-            with self.subTest(first):
+        for first, second in ((SIGWINCH, SIGTERM), (SIGCHLD, SIGTERM), (SIGSTOP, SIGTERM),
+                              (SIGCONT, SIGTERM), (SIGSTOP, SIGCONT)):
+            with self.subTest(first=first, second=second):
                 self.crash(OK, f"./server {first:d} {second:d}; {COMMIT}", "ls", "--images", "1",
                            "--workload-seconds", "40")
+
+    def test_a_signal_for_a_worker_leaves_the_main_thread_alone(self):
+        self.write("worker.c", WORKER_SIGNAL)
+        self.shell("cc -w -D_GNU_SOURCE -pthread worker.c -o worker")
+        self.crash(OK, f"./worker; {COMMIT}", "ls", "--images", "1")
 
     def test_a_restarted_wait_does_not_harm_a_later_call(self):
         self.write("reads.c", TWO_READS)
