@@ -126,8 +126,7 @@ Report test_workload(Context& context, Subject& subject) {
             "io_uring_setup was made to fail with ENOSYS, so the program's use of io_uring is not "
             "tested");
     context.remark_on_limits_of(recording);
-    const bool may_have_failed_of_tracing =
-        run.ending.may_have_interrupted_wait && !recording.workload_end.empty();
+    const bool may_have_failed_of_tracing = run.has_stray_signal && !recording.workload_end.empty();
     if (may_have_failed_of_tracing) context.remark(kInterruptedWaitRemark);
     Report report;
     report.stopped = run.ending.kind == Ending::Kind::stopped;

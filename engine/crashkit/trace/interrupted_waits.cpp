@@ -74,21 +74,6 @@ bool is_stopped_in_wait(pid_t thread) {
     return number && (timeout_argument_of(*number) || interrupted_call(thread));
 }
 
-// The woken thread is running, or has stopped at the start or end of its wait.
-// One that keeps its EINTR anyway does not count, and may be waiting for this thread's handler.
-bool would_take_signal_of_other(pid_t thread, const MissedWakeups& wakeups) {
-    if (!could_take_signal_of_process(thread) || interrupted_call(thread)) return false;
-    const SignalState own = signal_state_of(thread);
-    const uint64_t signals = own.pending_for_process & own.ignored & ~own.blocked;
-    const bool yields_to_stopped = !is_stopped_in_wait(thread);
-    const auto is_woken = [&](pid_t other) {
-        const SignalState state = signal_state_of(other);
-        return (signals & ~state.blocked) != 0 && !wakeups.has_missed_signal(other) &&
-               (state.is_running || (yields_to_stopped && is_stopped_in_wait(other)));
-    };
-    return signals != 0 && std::ranges::any_of(other_threads_of(thread), is_woken);
-}
-
 }  // namespace
 
 std::function<void()> InterruptedWaits::before_call(pid_t thread, uint64_t number,
@@ -105,25 +90,25 @@ std::function<void()> InterruptedWaits::before_call(pid_t thread, uint64_t numbe
     return {};
 }
 
-void InterruptedWaits::before_signal(pid_t thread, int signal) {
+bool InterruptedWaits::before_signal(pid_t thread, int signal) {
     const SignalState state = signal_state_of(thread);
     if ((state.handled & bit_of_signal(signal)) != 0) return before_handler(thread, signal);
-    if ((state.ignored & bit_of_signal(signal)) == 0) return;  // It stops or kills the process.
-    if (!may_have_missed_one_ && signal != SIGPIPE)
-        may_have_missed_one_ = !other_threads_of(thread).empty();
+    if ((state.ignored & bit_of_signal(signal)) == 0)
+        return false;  // It stops or kills the process.
     restart(thread);
+    return signal != SIGPIPE && !other_threads_of(thread).empty();
 }
 
-void InterruptedWaits::before_handler(pid_t thread, int signal) {
+bool InterruptedWaits::before_handler(pid_t thread, int signal) {
     cancel_restart(thread);  // A handler just before the call's new start would not end the wait.
-    if (wakeups_.before_handler(thread, signal)) may_have_missed_one_ = true;
+    return wakeups_.before_handler(thread, signal);
 }
 
 void InterruptedWaits::after_trap(pid_t thread) {
-    const bool was_paused = paused_.erase(thread) != 0;
+    if (paused_.erase(thread) != 0) wakeups_.note_missed_signal(thread);
     if (wakeups_.has_missed_signal(thread))
         cancel_restart(thread);
-    else if (!was_paused)
+    else
         restart(thread);
 }
 
@@ -145,9 +130,30 @@ void InterruptedWaits::restart(pid_t thread) {
     wakeups_.note_restart(thread);
 }
 
-bool InterruptedWaits::should_stay_stopped(pid_t thread) const {
-    return (wakeups_.waits_for_handler(thread) && interrupted_call(thread)) ||
-           would_take_signal_of_other(thread, wakeups_);
+bool InterruptedWaits::should_stay_stopped(pid_t thread, Clock::duration so_far) {
+    if (wakeups_.waits_for_handler(thread) && interrupted_call(thread)) return true;
+    if (!could_take_signal_of_process(thread) || interrupted_call(thread)) return false;
+    const SignalState own = signal_state_of(thread);
+    const uint64_t signals = own.pending_for_process & own.ignored & ~own.blocked;
+    if (signals == 0) return false;
+    const bool yields_to_stopped = !is_stopped_in_wait(thread);
+    return std::ranges::any_of(other_threads_of(thread), [&](pid_t other) {
+        // One that keeps its EINTR anyway may be waiting for this thread's handler.
+        if (wakeups_.has_missed_signal(other)) return false;
+        const SignalState state = signal_state_of(other);
+        if ((signals & ~state.blocked) == 0) return false;
+        return state.is_running ? !is_computing(other, so_far)
+                                : yields_to_stopped && is_stopped_in_wait(other);
+    });
+}
+
+// A running thread that leaves a signal alone for so long was not woken for it. That verdict lasts
+// a while, so that such a thread costs each second one delay, and not each signal.
+bool InterruptedWaits::is_computing(pid_t thread, Clock::duration time_with_signal) {
+    constexpr milliseconds kTimeToWake(20);
+    Clock::time_point& until = computing_until_[thread];
+    if (time_with_signal > kTimeToWake) until = Clock::now() + seconds(1);
+    return Clock::now() < until;
 }
 
 void InterruptedWaits::thread_ended(pid_t thread) {
@@ -156,6 +162,7 @@ void InterruptedWaits::thread_ended(pid_t thread) {
     restarted_.erase(thread);
     last_restarts_.erase(thread);
     paused_.erase(thread);
+    computing_until_.erase(thread);
     wakeups_.thread_ended(thread);
 }
 

@@ -35,23 +35,22 @@ class InterruptedWaits {
     // For any traced call. Unless the result is empty, it must be called when the call returns.
     std::function<void()> before_call(pid_t thread, uint64_t number,
                                       std::span<const uint64_t, 6> arguments);
-    void before_signal(pid_t thread, int signal);
+    // It returns whether a signal like this one may take another course than without a tracer.
+    bool before_signal(pid_t thread, int signal);
     void note_pause(pid_t thread) { paused_.insert(thread); }
     // For any other PTRACE_EVENT_STOP. SIGCONT causes one in every traced thread, but without a
     // tracer it ends a wait only after a pause.
     void after_trap(pid_t thread);
-    bool should_stay_stopped(pid_t thread) const;
+    bool should_stay_stopped(pid_t thread, std::chrono::steady_clock::duration so_far);
     void thread_ended(pid_t thread);
-
-    // Whether a process with several threads has had a signal that may have taken another course.
-    bool may_have_missed_one() const { return may_have_missed_one_; }
 
   private:
     using Clock = std::chrono::steady_clock;
 
     void restart(pid_t thread);
     void cancel_restart(pid_t thread);
-    void before_handler(pid_t thread, int signal);
+    bool before_handler(pid_t thread, int signal);
+    bool is_computing(pid_t thread, Clock::duration time_with_signal);
 
     std::map<pid_t, Clock::time_point> deadlines_;    // Of each thread's last sleep.
     std::set<pid_t> continuing_;                      // Their sleep is about to start again.
@@ -59,7 +58,7 @@ class InterruptedWaits {
     std::map<pid_t, InterruptedCall> last_restarts_;  // Until the thread's next handler.
     MissedWakeups wakeups_;
     std::set<pid_t> paused_;
-    bool may_have_missed_one_ = false;
+    std::map<pid_t, Clock::time_point> computing_until_;
 };
 
 }  // namespace cinnabar::crash

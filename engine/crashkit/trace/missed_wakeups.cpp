@@ -6,6 +6,7 @@
 #include <array>
 #include <csignal>
 
+#include "crashkit/trace/injection.hpp"
 #include "crashkit/trace/tracee.hpp"
 
 namespace cinnabar::crash {
@@ -34,13 +35,17 @@ Receiver receiver_without_tracer(pid_t thread, int signal) {
 
 // For a signal of an unknown receiver, the main thread only gets back an EINTR that was hidden.
 bool MissedWakeups::before_handler(pid_t thread, int signal) {
+    missed_signals_.erase(thread);  // Its own handler ends its wait.
     const Receiver receiver = receiver_without_tracer(thread, signal);
     if (receiver == Receiver::this_thread) return false;
     const pid_t main = ancestry_of(thread).process;
     if (main == thread || (signal_state_of(main).blocked & bit_of_signal(signal)) != 0)
         return false;
-    missed_signals_[main] = Clock::now();
-    if (receiver == Receiver::main_thread || is_recent(restarts_, main, kReportDelayMax))
+    // Further signals must not prolong its stop, or a periodic one would never let it run.
+    const bool has_failed = interrupted_call(main).has_value();
+    if (!has_failed || !waits_for_handler(main)) note_missed_signal(main);
+    if (!has_failed &&
+        (receiver == Receiver::main_thread || is_recent(restarts_, main, kReportDelayMax)))
         ::ptrace(PTRACE_INTERRUPT, main, nullptr, nullptr);
     return receiver == Receiver::main_thread;
 }

@@ -22,6 +22,7 @@ class MissedWakeups {
     // For a thread that has stopped before a handled signal. It returns whether the signal was
     // surely meant for the main thread, and this is another one.
     bool before_handler(pid_t thread, int signal);
+    void note_missed_signal(pid_t thread) { missed_signals_[thread] = Clock::now(); }
     // The tracer has hidden an EINTR from the thread.
     void note_restart(pid_t thread) { restarts_[thread] = Clock::now(); }
     void thread_ended(pid_t thread);

@@ -123,7 +123,7 @@ class Session {
         pid_t thread = 0;
         __ptrace_request how = PTRACE_CONT;
         long signal = 0;
-        TraceClock::time_point latest;
+        TraceClock::time_point since;
     };
 
     std::string names() const {
@@ -199,15 +199,15 @@ class Session {
     }
 
     // A thread may be killed at any moment, so a failure is not an error. Its end is reported next.
-    bool try_to_resume(const Resumption& next) const {
-        if (waits_.should_stay_stopped(next.thread) && TraceClock::now() < next.latest)
-            return false;
+    bool try_to_resume(const Resumption& next) {
+        const auto so_far = TraceClock::now() - next.since;
+        if (so_far < kHoldMax && waits_.should_stay_stopped(next.thread, so_far)) return false;
         ::ptrace(next.how, next.thread, nullptr, next.signal);
         return true;
     }
 
     void resume(pid_t thread, __ptrace_request how, long signal = 0) {
-        const Resumption next{thread, how, signal, TraceClock::now() + kHoldMax};
+        const Resumption next{thread, how, signal, TraceClock::now()};
         if (!try_to_resume(next)) held_.push_back(next);
     }
 
@@ -247,7 +247,8 @@ class Session {
         if (event == 0) {
             observer_.before_signal(signal);
             deaths_.before_signal(thread, signal);
-            if (signal != SIGSEGV) waits_.before_signal(thread, signal);
+            if (signal != SIGSEGV && waits_.before_signal(thread, signal))
+                observer_.note_stray_signal();
         }
         go_on(thread, event == 0 ? signal : 0);
     }
@@ -340,7 +341,6 @@ class Session {
         while (read_output()) {
         }
         ending.deaths = deaths_.all();
-        ending.may_have_interrupted_wait = waits_.may_have_missed_one();
         return ending;
     }
 

@@ -58,6 +58,8 @@ class Observer {
     virtual bool watches_all_calls(pid_t) const { return false; }
     virtual void before_any_call(pid_t, uint64_t) {}
     virtual void before_signal(int) {}
+    // A signal may have reached another thread, or ended another wait, than without a tracer.
+    virtual void note_stray_signal() {}
     virtual void process_started(pid_t) {}
     virtual void thread_ended(pid_t) {}
 };
@@ -85,8 +87,7 @@ struct Ending {
     int number = 0;  // the exit code or the signal of the first process
     // The names of the programs that a job which waits for its descendants has timed out on.
     std::string running = {};
-    std::vector<Death> deaths = {};          // of any of its processes
-    bool may_have_interrupted_wait = false;  // See kInterruptedWaitRemark.
+    std::vector<Death> deaths = {};  // of any of its processes
 
     // Whether the first process has died so, or is a shell that passes such a death on.
     bool shows(const Death& death) const {

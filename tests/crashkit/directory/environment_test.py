@@ -183,6 +183,41 @@ WORKER_SIGNAL = """
     }
 """
 
+# While the main thread is stopped, the other one takes the signals of its timer.
+TICKING = """
+    #include <pthread.h>
+    #include <signal.h>
+    #include <sys/epoll.h>
+    #include <unistd.h>
+    static void tick(int number) {}
+    static void* idle(void* unused) { for (;;) pause(); }
+    int main(void) {
+        const int poller = epoll_create1(0);
+        struct epoll_event event;
+        pthread_t thread;
+        signal(SIGALRM, tick);
+        pthread_create(&thread, 0, idle, 0);
+        ualarm(2000, 2000);
+        for (int i = 0; i < 300; ++i) epoll_wait(poller, &event, 1, 1);
+    }
+"""
+
+# A pause ends the wait without a tracer too.
+PAUSED = """
+    #include <signal.h>
+    #include <sys/epoll.h>
+    #include <unistd.h>
+    int main(void) {
+        const pid_t other = fork();
+        while (other == 0) {
+            usleep(100000), kill(getppid(), SIGSTOP);
+            usleep(100000), kill(getppid(), SIGCONT);
+        }
+        epoll_wait(epoll_create1(0), &(struct epoll_event){0}, 1, -1);
+        kill(other, SIGKILL);
+    }
+"""
+
 GO_WRITER = """
     package main
     import ("bufio"; "fmt"; "os"; "text/template")
@@ -249,6 +284,16 @@ class Environment(DirectoryRun):
         self.write("worker.c", WORKER_SIGNAL)
         self.shell("cc -w -D_GNU_SOURCE -pthread worker.c -o worker")
         self.crash(OK, f"./worker; {COMMIT}", "ls", "--images", "1")
+
+    def test_a_periodic_signal_does_not_keep_the_main_thread_stopped(self):
+        self.write("tick.c", TICKING)
+        self.shell("cc -w -pthread tick.c -o tick")
+        self.crash(OK, f"./tick; {COMMIT}", "ls", "--images", "1", "--workload-seconds", "40")
+
+    def test_a_pause_ends_a_wait(self):
+        self.write("paused.c", PAUSED)
+        self.shell("cc -w paused.c -o paused")
+        self.crash(OK, f"./paused; {COMMIT}", "ls", "--images", "1", "--workload-seconds", "40")
 
     def test_a_restarted_wait_does_not_harm_a_later_call(self):
         self.write("reads.c", TWO_READS)

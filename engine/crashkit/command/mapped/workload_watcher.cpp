@@ -140,7 +140,6 @@ class WorkloadWatcher final : public Observer, private RecordedCalls {
                 observations_.add({.kind = Observation::Kind::fault, .bytes = death.text()});
             if (death.signal == SIGSEGV) notes_.add({Note::Kind::segmentation_fault});
         }
-        if (ending.may_have_interrupted_wait) notes_.add({Note::Kind::interrupted_wait});
     }
 
   private:
@@ -194,6 +193,10 @@ class WorkloadWatcher final : public Observer, private RecordedCalls {
     }
 
     void output(std::string_view /*bytes*/) override {}
+    void note_stray_signal() override {
+        if (!std::exchange(has_stray_signal_, true)) notes_.add({Note::Kind::interrupted_wait});
+    }
+
     void before_signal(int signal) override {
         // The preloaded library traces instructions with SIGSEGV.
         if (signal == SIGCHLD || signal == SIGURG || signal == SIGSEGV) return;
@@ -289,6 +292,7 @@ class WorkloadWatcher final : public Observer, private RecordedCalls {
     WriterEnd writer_end_ = WriterEnd::none;
     pid_t first_process_ = 0;
     bool is_untraceable_ = false;
+    bool has_stray_signal_ = false;
 };
 
 class LookWatcher final : public Observer {

@@ -40,6 +40,7 @@ class CallRecorder final : public Observer, private RecordedCalls {
     bool watches_all_calls(pid_t thread) const override { return parts_.awaits_event(thread); }
     void before_any_call(pid_t thread, uint64_t number) override;
     void before_signal(int signal) override;
+    void note_stray_signal() override { has_stray_signal_ = true; }
     void process_started(pid_t process) override { faults_.errors().process_started(process); }
     void thread_ended(pid_t thread) override;
     // The workload has ended, and is about to run again.
@@ -50,6 +51,7 @@ class CallRecorder final : public Observer, private RecordedCalls {
     const FaultPlan& faults() const { return faults_; }
     // Whether a mapping was assumed to repeat its stores, because the system does not show them.
     bool has_assumed_stores() const { return has_assumed_stores_; }
+    bool has_stray_signal() const { return has_stray_signal_; }
     // Whether the initial state can be written back in place of the directory, with nothing lost.
     bool can_be_restored() const;
 
@@ -125,6 +127,7 @@ class CallRecorder final : public Observer, private RecordedCalls {
     LimitWatch limits_{recording_, options_.failing_calls};
     std::optional<uint64_t> output_date_;  // of the output that is being written
     std::vector<uint64_t> print_dates_;    // for each print call
+    bool has_stray_signal_ = false;
 };
 
 }  // namespace cinnabar::crash::directory

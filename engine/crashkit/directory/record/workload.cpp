@@ -121,6 +121,7 @@ class WorkloadTracer {
         run_.last_words = last_words_in(errors);
         run_.time = std::chrono::duration_cast<std::chrono::milliseconds>(
             std::chrono::steady_clock::now() - begin);
+        run_.has_stray_signal = recorder_.has_stray_signal();
         run_.has_injected = recorder_.faults().has_injected();
         Recording& recording = run_.recording;
         recording.workload_end = text_of_ending(run_.ending, time_max_);
@@ -137,8 +138,7 @@ class WorkloadTracer {
         Restart restart{run_.recording.calls.size() - 1};
         std::string errors;
         restart.ending = trace(start, errors);
-        if (restart.ending.may_have_interrupted_wait &&
-            !text_of_ending(restart.ending, time_max_).empty())
+        if (recorder_.has_stray_signal() && !text_of_ending(restart.ending, time_max_).empty())
             context_.remark(kInterruptedWaitRemark);
         restart.last_words = last_words_in(errors);
         restart.error = error_lines_in(errors);

@@ -24,7 +24,8 @@ struct WorkloadRun {
     std::chrono::milliseconds time{0};
     // The rest is for the runs after the first.
     bool has_injected = false;
-    std::string last_words = {};  // the end of its standard error
+    bool has_stray_signal = false;  // See Observer::note_stray_signal.
+    std::string last_words = {};    // the end of its standard error
     std::optional<Restart> restart = {};
 };
 

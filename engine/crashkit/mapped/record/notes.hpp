@@ -59,7 +59,7 @@ struct Note {
         second,        // It has done so afterwards.
         child,         // It is a child of that program, and has made the file durable.
         segmentation_fault,  // A process has died of SIGSEGV.
-        interrupted_wait,    // A signal that a process ignores may have made its wait fail.
+        interrupted_wait,    // The tracer may have changed how a signal ends its waits.
     };
 
     Kind kind = Kind::path;
