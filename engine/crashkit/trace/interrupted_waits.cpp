@@ -104,6 +104,10 @@ bool InterruptedWaits::before_handler(pid_t thread, int signal) {
     return wakeups_.before_handler(thread, signal);
 }
 
+void InterruptedWaits::before_any_call(pid_t thread, uint64_t number) {
+    if (number == SYS_rt_sigreturn) wakeups_.after_handler(thread);
+}
+
 void InterruptedWaits::after_trap(pid_t thread) {
     if (paused_.erase(thread) != 0) wakeups_.note_missed_signal(thread);
     if (wakeups_.has_missed_signal(thread))

@@ -42,6 +42,9 @@ class InterruptedWaits {
     // tracer it ends a wait only after a pause.
     void after_trap(pid_t thread);
     bool should_stay_stopped(pid_t thread, std::chrono::steady_clock::duration so_far);
+    // While it returns true, before_any_call() must precede each system call of the thread.
+    bool watches(pid_t thread) const { return wakeups_.runs_awaited_handler(thread); }
+    void before_any_call(pid_t thread, uint64_t number);
     void thread_ended(pid_t thread);
 
   private:

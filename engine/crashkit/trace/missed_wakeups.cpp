@@ -35,37 +35,53 @@ Receiver receiver_without_tracer(pid_t thread, int signal) {
 
 // For a signal of an unknown receiver, the main thread only gets back an EINTR that was hidden.
 bool MissedWakeups::before_handler(pid_t thread, int signal) {
-    missed_signals_.erase(thread);  // Its own handler ends its wait.
+    // Its own handler ends its wait.
+    missed_signals_.erase(thread);
+    handlers_.erase(thread);
     const Receiver receiver = receiver_without_tracer(thread, signal);
     if (receiver == Receiver::this_thread) return false;
     const pid_t main = ancestry_of(thread).process;
     if (main == thread || (signal_state_of(main).blocked & bit_of_signal(signal)) != 0)
         return false;
-    // Further signals must not prolong its stop, or a periodic one would never let it run.
-    const bool has_failed = interrupted_call(main).has_value();
-    if (!has_failed || !waits_for_handler(main)) note_missed_signal(main);
-    if (!has_failed &&
-        (receiver == Receiver::main_thread || is_recent(restarts_, main, kReportDelayMax)))
+    note_missed_signal(main);
+    if (!interrupted_call(main)) {
+        if (receiver == Receiver::unknown && !is_recent(restarts_, main)) return false;
         ::ptrace(PTRACE_INTERRUPT, main, nullptr, nullptr);
+    }
+    // Further signals must not prolong its stop, or a periodic one would never let it run.
+    if (!waits_for_handler(main)) handlers_[main] = {thread, Clock::now() + kTimeForHandler};
     return receiver == Receiver::main_thread;
 }
 
 void MissedWakeups::thread_ended(pid_t thread) {
     restarts_.erase(thread);
     missed_signals_.erase(thread);
+    handlers_.erase(thread);
+    after_handler(thread);
 }
 
 bool MissedWakeups::has_missed_signal(pid_t thread) const {
-    return is_recent(missed_signals_, thread, kReportDelayMax);
+    return is_recent(missed_signals_, thread);
 }
 
 bool MissedWakeups::waits_for_handler(pid_t thread) const {
-    return is_recent(missed_signals_, thread, kTimeForHandler);
+    const auto handler = handlers_.find(thread);
+    return handler != handlers_.end() && Clock::now() < handler->second.patience_end;
 }
 
-bool MissedWakeups::is_recent(const LastTimes& times, pid_t thread, Clock::duration age_max) {
+bool MissedWakeups::runs_awaited_handler(pid_t thread) const {
+    return std::ranges::any_of(handlers_, [&](const auto& one) {
+        return one.second.thread == thread && waits_for_handler(one.first);
+    });
+}
+
+void MissedWakeups::after_handler(pid_t thread) {
+    std::erase_if(handlers_, [&](const auto& one) { return one.second.thread == thread; });
+}
+
+bool MissedWakeups::is_recent(const LastTimes& times, pid_t thread) {
     const auto last = times.find(thread);
-    return last != times.end() && Clock::now() < last->second + age_max;
+    return last != times.end() && Clock::now() < last->second + kReportDelayMax;
 }
 
 }  // namespace cinnabar::crash

@@ -4,7 +4,7 @@
 // server relies on this if its handler sets a flag, and its loop looks at the flag after EINTR. But
 // another thread takes the signal if the tracer has stopped the main thread, or has just resumed
 // the other one. The main thread is then interrupted, before the handler runs. If it is in a call
-// that any stop ends, such as epoll_wait, it keeps that EINTR and gives the handler some time.
+// that any stop ends, such as epoll_wait, it keeps that EINTR, and waits for the handler to return.
 //
 // The signal itself is not passed on, because that would change its sender, and the main thread may
 // block it meanwhile.
@@ -31,15 +31,23 @@ class MissedWakeups {
     bool has_missed_signal(pid_t thread) const;
     // While this is true, the thread should not see its EINTR yet.
     bool waits_for_handler(pid_t thread) const;
+    // While this is true, after_handler() must be called when the thread's handler returns.
+    bool runs_awaited_handler(pid_t thread) const;
+    void after_handler(pid_t thread);
 
   private:
     using Clock = std::chrono::steady_clock;
     using LastTimes = std::map<pid_t, Clock::time_point>;
+    struct Handler {
+        pid_t thread = 0;
+        Clock::time_point patience_end;
+    };
 
-    static bool is_recent(const LastTimes& times, pid_t thread, Clock::duration age_max);
+    static bool is_recent(const LastTimes& times, pid_t thread);
 
     LastTimes restarts_;
     LastTimes missed_signals_;
+    std::map<pid_t, Handler> handlers_;  // By the main thread that waits for it.
 };
 
 }  // namespace cinnabar::crash

@@ -212,7 +212,8 @@ class Session {
     }
 
     void go_on(pid_t thread, long signal = 0) {
-        const bool is_watched = observer_.watches_all_calls(thread) || boot_id_.watches(thread);
+        const bool is_watched = observer_.watches_all_calls(thread) || boot_id_.watches(thread) ||
+                                waits_.watches(thread);
         resume(thread, is_watched ? PTRACE_SYSCALL : PTRACE_CONT, signal);
     }
 
@@ -225,6 +226,7 @@ class Session {
                 return go_on(thread);
             }
             boot_id_.before_call(thread, call->entry.nr, call->entry.args);
+            waits_.before_any_call(thread, call->entry.nr);
             if (observer_.watches_all_calls(thread))
                 observer_.before_any_call(thread, call->entry.nr);
             return go_on(thread);
