@@ -131,7 +131,7 @@ void InterruptedWaits::restart(pid_t thread) {
     }
     restart_call_unless_handled(thread);
     last_restarts_[thread] = *call;
-    wakeups_.note_restart(thread);
+    wakeups_.note_restart(thread, call->number);
 }
 
 bool InterruptedWaits::should_stay_stopped(pid_t thread, Clock::duration so_far) {

@@ -45,7 +45,7 @@ bool MissedWakeups::before_handler(pid_t thread, int signal) {
         return false;
     note_missed_signal(main);
     if (!interrupted_call(main)) {
-        if (receiver == Receiver::unknown && !is_recent(restarts_, main)) return false;
+        if (receiver == Receiver::unknown && !take_restart(main)) return false;
         ::ptrace(PTRACE_INTERRUPT, main, nullptr, nullptr);
     }
     // Further signals must not prolong its stop, or a periodic one would never let it run.
@@ -61,7 +61,8 @@ void MissedWakeups::thread_ended(pid_t thread) {
 }
 
 bool MissedWakeups::has_missed_signal(pid_t thread) const {
-    return is_recent(missed_signals_, thread);
+    const auto last = missed_signals_.find(thread);
+    return last != missed_signals_.end() && Clock::now() < last->second + kReportDelayMax;
 }
 
 bool MissedWakeups::waits_for_handler(pid_t thread) const {
@@ -79,9 +80,11 @@ void MissedWakeups::after_handler(pid_t thread) {
     std::erase_if(handlers_, [&](const auto& one) { return one.second.thread == thread; });
 }
 
-bool MissedWakeups::is_recent(const LastTimes& times, pid_t thread) {
-    const auto last = times.find(thread);
-    return last != times.end() && Clock::now() < last->second + kReportDelayMax;
+// It returns whether the thread is still in a call that was restarted just now, but only once.
+bool MissedWakeups::take_restart(pid_t thread) {
+    const auto last = restarts_.extract(thread);
+    return last && Clock::now() < last.mapped().time + kReportDelayMax &&
+           call_in_progress(thread) == last.mapped().call;
 }
 
 }  // namespace cinnabar::crash

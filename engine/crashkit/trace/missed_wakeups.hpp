@@ -13,6 +13,7 @@
 #include <sys/types.h>
 
 #include <chrono>
+#include <cstdint>
 #include <map>
 
 namespace cinnabar::crash {
@@ -24,7 +25,7 @@ class MissedWakeups {
     bool before_handler(pid_t thread, int signal);
     void note_missed_signal(pid_t thread) { missed_signals_[thread] = Clock::now(); }
     // The tracer has hidden an EINTR from the thread.
-    void note_restart(pid_t thread) { restarts_[thread] = Clock::now(); }
+    void note_restart(pid_t thread, uint64_t call) { restarts_[thread] = {call, Clock::now()}; }
     void thread_ended(pid_t thread);
 
     // While this is true, no EINTR may be hidden from the thread.
@@ -37,16 +38,20 @@ class MissedWakeups {
 
   private:
     using Clock = std::chrono::steady_clock;
-    using LastTimes = std::map<pid_t, Clock::time_point>;
+
+    struct Restart {
+        uint64_t call = 0;
+        Clock::time_point time;
+    };
     struct Handler {
         pid_t thread = 0;
         Clock::time_point patience_end;
     };
 
-    static bool is_recent(const LastTimes& times, pid_t thread);
+    bool take_restart(pid_t thread);
 
-    LastTimes restarts_;
-    LastTimes missed_signals_;
+    std::map<pid_t, Restart> restarts_;
+    std::map<pid_t, Clock::time_point> missed_signals_;
     std::map<pid_t, Handler> handlers_;  // By the main thread that waits for it.
 };
 

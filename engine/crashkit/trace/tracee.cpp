@@ -89,6 +89,12 @@ std::vector<pid_t> other_threads_of(pid_t thread) {
     return others;
 }
 
+std::optional<uint64_t> call_in_progress(pid_t thread) {
+    std::ifstream state(process_path(thread) + "/syscall");
+    int64_t number = -1;
+    return state >> number && number >= 0 ? std::optional<uint64_t>(number) : std::nullopt;
+}
+
 std::vector<OpenDescriptor> descriptors_of(pid_t thread) {
     std::vector<OpenDescriptor> found;
     std::error_code error;

@@ -52,6 +52,8 @@ struct SignalState {
 };
 SignalState signal_state_of(pid_t thread);
 std::vector<pid_t> other_threads_of(pid_t thread);
+// The number of the system call in which the thread sleeps or has stopped.
+std::optional<uint64_t> call_in_progress(pid_t thread);
 
 struct OpenDescriptor {
     int number = -1;

@@ -161,7 +161,8 @@ TWO_READS = """
     }
 """
 
-# A signal for one thread must not end the wait of the main thread.
+# A signal for one thread must not end the wait of the main thread, even if the tracer has just
+# restarted another wait for SIGCHLD.
 WORKER_SIGNAL = """
     #include <pthread.h>
     #include <signal.h>
@@ -178,6 +179,10 @@ WORKER_SIGNAL = """
         struct epoll_event event;
         pthread_t thread;
         signal(SIGUSR1, handle);
+        sigset_t none;
+        sigemptyset(&none);
+        if (fork() == 0) return usleep(20000);
+        sigtimedwait(&none, 0, &(struct timespec){0, 60000000});
         pthread_create(&thread, 0, work, 0);
         return epoll_wait(epoll_create1(0), &event, 1, 500);
     }
