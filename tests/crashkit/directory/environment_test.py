@@ -276,6 +276,14 @@ class Environment(DirectoryRun):
                     said = self.crash(IO, f"{words}; {change}; exit 3", "ls", "--images", "1")
                     self.assertEqual("EINTR" in said, is_told, said)
 
+    def test_a_recovery_that_fails_after_an_ignored_signal_is_told_of_interrupted_waits(self):
+        self.write("wait.c", WAIT_BESIDE_CHILDREN.replace("200", "2"))
+        self.shell("cc -w -pthread wait.c -o wait")
+        self.write("check.sh", './wait unlimited; ! grep -q ore || grep -q ore "$1/log"')
+        for code, workload in (VIOLATION, "echo ore >> db/log"), (OK, COMMIT):
+            said = self.crash(code, f"{workload}; echo ore", "sh check.sh", "--fixes", "0")
+            self.assertEqual("EINTR" in said, code == VIOLATION, said)
+
     def test_the_main_thread_wakes_for_a_handled_signal_that_comes_with_another_one(self):
         self.write("server.c", SERVER)
         self.shell("cc -w -D_GNU_SOURCE -pthread server.c -o server")

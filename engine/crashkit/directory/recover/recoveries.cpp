@@ -5,6 +5,7 @@
 
 #include "base/check.hpp"
 #include "crashkit/search/findings.hpp"
+#include "crashkit/search/tracing_remarks.hpp"
 #include "crashkit/trace/failures.hpp"
 #include "crashkit/trace/paths.hpp"
 
@@ -143,6 +144,9 @@ void Recoveries::finish_one() {
     }
     if (!context_.has_outside_checker && recovered.has_connected && !recovered.has_bound)
         context_.remark(text_of(Limit::outside_process));
+    if (recovered.has_stray_signal &&
+        (recovered.ending.kind != Ending::Kind::exited || recovered.ending.number != 0))
+        context_.remark(kInterruptedWaitRemark);
     Run& run = *std::exchange(slot.run, nullptr);
     --running_;
     ++count_;

@@ -20,7 +20,7 @@ void each_field(Recovered& value, auto& each) {
     each(value.ending.kind, value.ending.number, value.said, value.changes.ranges,
          value.changes.paths, value.changes.patterns, value.has_opened_its_image,
          value.found_address_in_use, value.original_opened, value.has_opened_a_file,
-         value.has_connected, value.has_bound, value.ending.deaths);
+         value.has_connected, value.has_bound, value.has_stray_signal, value.ending.deaths);
 }
 
 namespace {
@@ -30,6 +30,8 @@ class RecoveryWatch final : public Observer {
   public:
     RecoveryWatch(const std::string& tested, const Recording& recording, const std::string& image)
         : tested_(tested), recording_(recording), image_(image) {}
+
+    void note_stray_signal() override { recovered.has_stray_signal = true; }
 
     Next begin(const FileCall& call) override {
         if (call.verb == Verb::connect) return Next::follow;

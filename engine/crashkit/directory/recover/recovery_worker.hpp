@@ -20,7 +20,8 @@ struct Recovered {
     bool has_opened_its_image = false;
     bool has_opened_a_file = false;  // of its image
     bool has_connected = false;
-    bool has_bound = false;  // a socket, as a server does
+    bool has_bound = false;         // a socket, as a server does
+    bool has_stray_signal = false;  // See Observer::note_stray_signal.
     bool found_address_in_use = false;
     std::string original_opened;  // a file that the workload changed, outside of the image
 };
