@@ -1,10 +1,7 @@
 // Hides from a program that ignored signals interrupt its waits.
 //
 // The kernel sends a traced thread even the signals that it ignores, and calls such as epoll_wait
-// then fail with EINTR. Such a call starts again, unless a handler runs. The start of a call of
-// Verb::sleep is traced, so it continues with the time that is left. The start of any other call
-// with a timeout is unknown, as of a receive with SO_RCVTIMEO. It starts again with its whole
-// timeout, but only once, because it might otherwise never end.
+// then fail with EINTR. Such a call starts again, unless a handler runs.
 //
 // A wait without a timeout is not stopped at its start or end. While a thread is stopped, another
 // one takes the signals of its process, and MissedWakeups makes up for that only in part.
@@ -25,8 +22,8 @@
 
 #include <sys/types.h>
 
-#include "crashkit/trace/injection.hpp"
 #include "crashkit/trace/missed_wakeups.hpp"
+#include "crashkit/trace/restarted_calls.hpp"
 
 namespace cinnabar::crash {
 
@@ -34,7 +31,9 @@ class InterruptedWaits {
   public:
     // For any traced call. Unless the result is empty, it must be called when the call returns.
     std::function<void()> before_call(pid_t thread, uint64_t number,
-                                      std::span<const uint64_t, 6> arguments);
+                                      std::span<const uint64_t, 6> arguments) {
+        return restarts_.before_call(thread, number, arguments);
+    }
     // It returns whether a signal like this one may take another course than without a tracer.
     bool before_signal(pid_t thread, int signal);
     void note_pause(pid_t thread) { paused_.insert(thread); }
@@ -50,15 +49,9 @@ class InterruptedWaits {
   private:
     using Clock = std::chrono::steady_clock;
 
-    void restart(pid_t thread);
-    void cancel_restart(pid_t thread);
-    bool before_handler(pid_t thread, int signal);
     bool is_computing(pid_t thread, Clock::duration time_with_signal);
 
-    std::map<pid_t, Clock::time_point> deadlines_;    // Of each thread's last sleep.
-    std::set<pid_t> continuing_;                      // Their sleep is about to start again.
-    std::map<pid_t, uint64_t> restarted_;             // The number of each thread's other call.
-    std::map<pid_t, InterruptedCall> last_restarts_;  // Until the thread's next handler.
+    RestartedCalls restarts_;
     MissedWakeups wakeups_;
     std::set<pid_t> paused_;
     std::map<pid_t, Clock::time_point> computing_until_;

@@ -13,8 +13,6 @@ namespace cinnabar::crash {
 
 namespace {
 
-// The tracer may learn of two simultaneous stops so far apart.
-constexpr std::chrono::milliseconds kReportDelayMax(200);
 constexpr std::chrono::milliseconds kTimeForHandler(30);
 
 enum class Receiver : uint8_t { this_thread, main_thread, unknown };
@@ -34,18 +32,19 @@ Receiver receiver_without_tracer(pid_t thread, int signal) {
 }  // namespace
 
 // For a signal of an unknown receiver, the main thread only gets back an EINTR that was hidden.
-bool MissedWakeups::before_handler(pid_t thread, int signal) {
+bool MissedWakeups::before_handler(pid_t thread, pid_t main, int signal,
+                                   const RestartedCalls& restarts) {
     // Its own handler ends its wait.
     missed_signals_.erase(thread);
     handlers_.erase(thread);
+    if (thread == main) return false;
     const Receiver receiver = receiver_without_tracer(thread, signal);
-    if (receiver == Receiver::this_thread) return false;
-    const pid_t main = ancestry_of(thread).process;
-    if (main == thread || (signal_state_of(main).blocked & bit_of_signal(signal)) != 0)
+    if (receiver == Receiver::this_thread ||
+        (signal_state_of(main).blocked & bit_of_signal(signal)) != 0)
         return false;
     note_missed_signal(main);
     if (!interrupted_call(main)) {
-        if (receiver == Receiver::unknown && !take_restart(main)) return false;
+        if (receiver == Receiver::unknown && !restarts.has_just_restarted(main)) return false;
         ::ptrace(PTRACE_INTERRUPT, main, nullptr, nullptr);
     }
     // Further signals must not prolong its stop, or a periodic one would never let it run.
@@ -54,7 +53,6 @@ bool MissedWakeups::before_handler(pid_t thread, int signal) {
 }
 
 void MissedWakeups::thread_ended(pid_t thread) {
-    restarts_.erase(thread);
     missed_signals_.erase(thread);
     handlers_.erase(thread);
     after_handler(thread);
@@ -78,13 +76,6 @@ bool MissedWakeups::runs_awaited_handler(pid_t thread) const {
 
 void MissedWakeups::after_handler(pid_t thread) {
     std::erase_if(handlers_, [&](const auto& one) { return one.second.thread == thread; });
-}
-
-// It returns whether the thread is still in a call that was restarted just now, but only once.
-bool MissedWakeups::take_restart(pid_t thread) {
-    const auto last = restarts_.extract(thread);
-    return last && Clock::now() < last.mapped().time + kReportDelayMax &&
-           call_in_progress(thread) == last.mapped().call;
 }
 
 }  // namespace cinnabar::crash

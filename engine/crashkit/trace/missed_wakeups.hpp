@@ -13,8 +13,9 @@
 #include <sys/types.h>
 
 #include <chrono>
-#include <cstdint>
 #include <map>
+
+#include "crashkit/trace/restarted_calls.hpp"
 
 namespace cinnabar::crash {
 
@@ -22,10 +23,8 @@ class MissedWakeups {
   public:
     // For a thread that has stopped before a handled signal. It returns whether the signal was
     // surely meant for the main thread, and this is another one.
-    bool before_handler(pid_t thread, int signal);
+    bool before_handler(pid_t thread, pid_t main, int signal, const RestartedCalls& restarts);
     void note_missed_signal(pid_t thread) { missed_signals_[thread] = Clock::now(); }
-    // The tracer has hidden an EINTR from the thread.
-    void note_restart(pid_t thread, uint64_t call) { restarts_[thread] = {call, Clock::now()}; }
     void thread_ended(pid_t thread);
 
     // While this is true, no EINTR may be hidden from the thread.
@@ -39,18 +38,11 @@ class MissedWakeups {
   private:
     using Clock = std::chrono::steady_clock;
 
-    struct Restart {
-        uint64_t call = 0;
-        Clock::time_point time;
-    };
     struct Handler {
         pid_t thread = 0;
         Clock::time_point patience_end;
     };
 
-    bool take_restart(pid_t thread);
-
-    std::map<pid_t, Restart> restarts_;
     std::map<pid_t, Clock::time_point> missed_signals_;
     std::map<pid_t, Handler> handlers_;  // By the main thread that waits for it.
 };

@@ -70,6 +70,8 @@ SignalState signal_state_of(pid_t thread) {
     for (std::string line; std::getline(status, line);) {
         const auto mask = [&] { return std::stoull(line.substr(line.find(':') + 1), nullptr, 16); };
         if (line.starts_with("State:\tR")) state.is_running = true;
+        if (line.starts_with("Tgid:")) state.process = std::stoi(line.substr(5));
+        if (line.starts_with("Threads:")) state.threads = std::stoi(line.substr(8));
         if (line.starts_with("ShdPnd:")) state.pending_for_process = mask();
         if (line.starts_with("SigBlk:")) state.blocked = mask();
         if (line.starts_with("SigIgn:")) state.ignored = mask() | kIgnoredByDefault;

@@ -44,6 +44,8 @@ constexpr uint64_t bit_of_signal(int signal) {
 }
 
 struct SignalState {
+    pid_t process = 0;
+    int threads = 0;          // Of its process.
     bool is_running = false;  // It may also be waiting for a processor.
     uint64_t pending_for_process = 0;
     uint64_t blocked = 0;
