@@ -28,7 +28,7 @@ if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
     foreach(part advice attributes command continuous environment failing_calls kernel_rules limits
                  operations.Habits operations.Verdicts operations.NoVerdict operations.RealPrograms
                  operations.OwnStore own_backups own_pools power_failures real_programs replies
-                 restarts search servers)
+                 restarts search servers signals)
         # What follows a dot is a class of that file.
         string(REPLACE "." ";" words ${part})
         list(POP_FRONT words file)
