@@ -2,7 +2,7 @@
 import unittest
 from signal import SIGCHLD, SIGCONT, SIGSTOP, SIGTERM, SIGWINCH
 
-from directory_run import IO, OK, VIOLATION, DirectoryRun
+from directory_run import IO, OK, USAGE, VIOLATION, DirectoryRun
 
 COMMIT = "echo ore >> db/log; sync db/log"
 
@@ -259,12 +259,52 @@ class Signals(DirectoryRun):
                     self.assertEqual("EINTR" in said, is_told, said)
 
     def test_a_recovery_that_fails_after_an_ignored_signal_is_told_of_interrupted_waits(self):
-        self.write("wait.c", WAIT_BESIDE_CHILDREN.replace("200", "2"))
-        self.shell("cc -w -pthread wait.c -o wait")
+        self.build_short_wait()
         self.write("check.sh", './wait unlimited; ! grep -q ore || grep -q ore "$1/log"')
         for code, workload in (VIOLATION, "echo ore >> db/log"), (OK, COMMIT):
             said = self.crash(code, f"{workload}; echo ore", "sh check.sh", "--fixes", "0")
             self.assertEqual("EINTR" in said, code == VIOLATION, said)
+
+    def build_short_wait(self):
+        self.write("wait.c", WAIT_BESIDE_CHILDREN.replace("200", "2"))
+        self.shell("cc -w -pthread wait.c -o wait")
+
+    def write_failing(self, times, before="./wait unlimited"):
+        """The script fail.sh fails in its first runs."""
+        self.write("runs", "")
+        self.write("fail.sh", f"{before}; echo >> runs; echo late; [ $(wc -l < runs) -gt {times} ]")
+
+    def test_a_recovery_that_fails_only_at_times_after_an_ignored_signal_gets_no_verdict(self):
+        self.build_short_wait()
+        for times in 1, 2:
+            self.write_failing(times)
+            said = self.crash(USAGE, COMMIT, "sh fail.sh")
+            self.assertRegex(said, "no verdict.*late.*passed when it was repeated.*EINTR")
+        self.write_failing(1000)
+        self.assertRegex(self.crash(USAGE, COMMIT, "sh fail.sh"), "without a crash(.|\n)*EINTR")
+
+    def test_without_such_a_signal_it_is_not_deterministic(self):
+        self.write_failing(1, before="true")
+        self.assertIn("a second recovery", self.crash(VIOLATION, COMMIT, "sh fail.sh"))
+
+    def test_a_restart_that_fails_only_at_times_after_an_ignored_signal_gets_no_verdict(self):
+        self.build_short_wait()
+        workload = f"""[ -z "$CINNABAR_RESTARTED" ] || [ -e db/done ] || sh fail.sh >&2
+            {COMMIT}; touch db/done"""
+        for options in ("--restart",), ("--fail", "kill"):
+            for times, code in (2, USAGE), (1000, VIOLATION):
+                with self.subTest(options=options, times=times):
+                    self.shell("rm -f db/done")
+                    self.write_failing(times)
+                    said = self.crash(code, workload, "ls", "--images", "4", *options)
+                    self.assertIn("EINTR", said)
+                    self.assertEqual("passed when it was repeated" in said, code == USAGE, said)
+
+    def test_a_restart_that_fails_on_what_a_kill_leaves_outside_is_a_violation(self):
+        self.build_short_wait()
+        workload = f"""./wait unlimited; [ ! -e lock ] || {{ rm lock; exit 3; }}
+            touch lock; {COMMIT}; rm lock"""
+        self.assertIn("the restart fails", self.crash(VIOLATION, workload, "ls", "--fail", "kill"))
 
     def test_the_main_thread_wakes_for_a_handled_signal_that_comes_with_another_one(self):
         self.write("server.c", SERVER)
