@@ -215,6 +215,26 @@ class Programs(InstructionRun):
                                f"./locks run {call} {others} FILE", CHECK, "--fixes", "0")
         self.assertEqual(answers, {"locked", "plain"})
 
+    def test_printing_an_acknowledgement_does_not_hide_a_missing_fence(self):
+        self.build("#include <pthread.h>\nstatic void* idle(void* unused) { return unused; }", """
+            pthread_t other; pthread_create(&other, 0, idle, 0);
+            pool[0] = 1; __asm__ volatile("clwb %0" : "+m"(pool[0]));
+            if (is_right) __asm__ volatile("sfence");
+            puts("done"); fflush(stdout);""")
+        check = """f() { ! grep -q done || [ $(od -An -td8 -N8 "$1") = 1 ]; }; f"""
+        for code, mode in (OK, "right"), (VIOLATION, "faulty"):
+            self.crash(code, f"./job FILE {mode}", check, "--fixes", "0")
+
+    def test_a_workload_that_fails_after_an_ignored_signal_is_told_of_interrupted_waits(self):
+        self.build("#include <pthread.h>\n#include <signal.h>\n"
+                   "static void* idle(void* unused) { for (;;) pause(); }", """
+            pthread_t other; pthread_create(&other, 0, idle, 0);
+            if (argv[2][0] != 'q') kill(getpid(), SIGWINCH);
+            pool[8] = 7; PERSIST(pool[8]);
+            return is_right ? 0 : 3;""")
+        for code, mode in (IO, "failing"), (IO, "quiet"), (OK, "right"):
+            self.assertEqual("EINTR" in self.job(code, mode), mode == "failing", mode)
+
     def test_lines_that_are_never_flushed_do_not_hide_the_states_of_one_that_is(self):
         check = """f() { set -- $(od -An -td8 -N32 "$1"); [ $2 = 0 -o $3 != 0 ]; }; f"""
         for flush in "clflush %0", "clwb %0; sfence":

@@ -12,6 +12,18 @@ CHECK = """sh -c 'set -- $(od -An -td8 -v -N72 "$0"); [ "$1" = 0 ] || [ "$9" = 7
 MARK = " rules=2"
 WARNING = "by the rules of release 0.5.0"
 
+# Release 0.5.0 let a static libpmem call msync, where it now flushes by instructions.
+STATIC_JOB = """#include <libpmem.h>
+#include "mapped_file.h"
+int main(int argc, char** argv) {
+    long* pool = map_file(argv[1], 4096);
+    pool[8] = 7;
+    pool[0] = 1;
+    if (pmem_is_pmem(pool, 8)) pmem_persist(pool, 8);
+    else pmem_msync(pool, 8);
+}
+"""
+
 # The store is in a function of the standard library.
 GO_JOB = """package main
 // #include <sys/mman.h>
@@ -69,6 +81,14 @@ class Tokens(InstructionRun):
                 with mock.patch.dict(os.environ, CINNABAR_CRASH_FIRST_RULES="1"):
                     token = self.find(call)
                 self.assertIn(WARNING, self.replay(OK, call, token.removesuffix(MARK)))
+
+    def test_a_run_with_a_static_libpmem_needs_its_mark(self):
+        (self.top / "static.c").write_text(STATIC_JOB)
+        self.compile(BUILDS[1], "static.c", "static", "-l:libpmem.a", "-lndctl", "-ldaxctl")
+        token = self.find("", "./static")
+        self.assertTrue(token.endswith(MARK), token)
+        self.replay(OK, "", token, "./static")
+        self.assertIn(WARNING, self.replay(NO_VERDICT, "", token.removesuffix(MARK), "./static"))
 
     @unittest.skipUnless(shutil.which("go"), "Go is not installed")
     def test_a_run_whose_stores_have_other_names_needs_its_mark(self):
