@@ -162,6 +162,8 @@ constexpr auto kSignatures = std::to_array<Signature>({
     {"epoll_pwait", Verb::sleep, "...t"},
     {"epoll_pwait2", Verb::sleep, "...T", 441},
     {"rt_sigtimedwait", Verb::sleep, "..T"},
+    {"mmap", Verb::share, ""},
+    {"shmat", Verb::share, ""},
 });
 constexpr uint32_t kForeignTag = kSignatures.size();
 
@@ -173,7 +175,9 @@ std::vector<scmp_arg_cmp> conditions_of(const Signature& call) {
     const auto masked = [](size_t argument, uint64_t mask, uint64_t value) {
         return scmp_arg_cmp{static_cast<unsigned>(argument), SCMP_CMP_MASKED_EQ, mask, value};
     };
-    if (call.verb == Verb::map) return {masked(3, MAP_SHARED | MAP_ANONYMOUS, MAP_SHARED)};
+    if (constexpr uint64_t kKind = MAP_SHARED | MAP_ANONYMOUS;
+        call.function == std::string_view("mmap"))
+        return {masked(3, kKind, call.verb == Verb::map ? MAP_SHARED : kKind)};
     if (call.verb == Verb::sync_mapping) return {masked(2, MS_SYNC, MS_SYNC)};
     if (call.verb == Verb::clone)
         return {masked(1, UINT32_MAX, FICLONE), masked(1, UINT32_MAX, FICLONERANGE)};

@@ -36,10 +36,15 @@ bool changes_path(const FileCall& call) {
            (call.verb >= Verb::create && call.verb <= Verb::attributes);
 }
 
+// The C library maps such files, as for its locales.
+bool is_constant(const std::string& path, bool is_writable) {
+    return !is_writable && path.starts_with("/usr/");
+}
+
 std::vector<MappedRange> shared_ranges_of(pid_t process) {
     std::vector<MappedRange> ranges = mapped_ranges(process);
     std::erase_if(ranges, [](const MappedRange& range) {
-        return !range.is_shared || (!range.is_writable && range.path.starts_with("/usr/"));
+        return !range.is_shared || is_constant(range.path, range.is_writable);
     });
     return ranges;
 }
@@ -62,7 +67,9 @@ Replies::Process& Replies::process_of(pid_t thread) {
 
 bool Replies::shares_memory(Process& process) {
     if (process.shares_memory) return true;
+    if (process.may_have_shared_ranges == false) return false;
     const std::vector<MappedRange> own = shared_ranges_of(process.number);
+    if (!process.may_have_shared_ranges) process.may_have_shared_ranges = !own.empty();
     if (own.empty()) return false;
     process.shares_memory = std::ranges::any_of(
         own, [&](const MappedRange& range) { return relative_to(root_, range.path).has_value(); });
@@ -147,6 +154,10 @@ bool Replies::begin(const FileCall& call) {
             listeners_[call.status.value().st_ino] =
                 Channels::own_name(process.number, call.descriptor);
             publish(process, listeners_[call.status->st_ino]);
+            break;
+        case Verb::map:
+        case Verb::share:
+            if (!is_constant(call.path, call.maps_writable)) process.may_have_shared_ranges = true;
             break;
         case Verb::accept:
         case Verb::reap:

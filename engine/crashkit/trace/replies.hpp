@@ -82,6 +82,8 @@ class Replies {
         Clock clock;
         bool is_writer = false;  // It has changed the directory, or a child of it has.
         bool shares_memory = false;
+        // It is unknown until the mappings are first read. That is too slow for every message.
+        std::optional<bool> may_have_shared_ranges = {};
         bool has_exited = false;
         Stage stage = Stage::idle;
         // A thread's look has surely returned when that thread makes its next call.

@@ -55,6 +55,36 @@ acknowledge()
 os.write(go[1], b"1")
 """
 
+# A child of the client reads the reply that follows the sync, and passes it on in memory.
+SHARES_LATE = """
+import ctypes
+def anonymous():
+    return mmap.mmap(-1, 1)
+def of_file():
+    return mmap.mmap(file, 1)
+def of_system_v():
+    libc = ctypes.CDLL(None)
+    libc.shmat.restype = ctypes.POINTER(ctypes.c_ubyte)
+    number = libc.shmget(0, 1, 0o600)
+    memory = libc.shmat(number, None, 0)
+    libc.shmctl(number, 0, None)  # It is removed with its last user.
+    return memory
+file = os.memfd_create("flag")
+os.truncate(file, 1)
+reply = serve(lambda out: (log := put(), os.write(out, b'OK'), os.fsync(log), os.write(out, b'OK'),
+                           os.read(out, 1)))
+os.read(reply, 2)
+flag, go = %s(), os.pipe()
+if os.fork() == 0:
+    os.read(reply, 2)
+    flag[0] = 1
+    os.read(go[0], 1)
+    os._exit(0)
+while not flag[0]: pass
+acknowledge()
+os.write(go[1], b"1")
+"""
+
 HTTP_SERVER = """
     import http.server, os, socketserver, sys
     log = os.open("db/log", os.O_WRONLY | os.O_APPEND)
@@ -241,6 +271,11 @@ acknowledge()"""))
                 self.run_script(OK, f"{before}\nreply = serve(lambda out: (log := put(), "
                                 f"os.write(out, b'OK'), os.fsync(log), {tells}, os.read(out, 1)))\n"
                                 f"os.read(reply, 2)\n{learns}\nacknowledge()")
+
+    def test_memory_that_a_client_shares_only_after_its_request_is_no_false_alarm(self):
+        for memory in "anonymous", "of_file", "of_system_v":
+            with self.subTest(memory):
+                self.run_script(OK, SHARES_LATE % memory)
 
     def test_a_shell_that_reaps_the_server_unasked_hides_nothing(self):
         self.write("server.py", ONE_REPLY_SERVER)
