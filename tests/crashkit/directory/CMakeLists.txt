@@ -5,7 +5,8 @@ if(NOT TARGET cinnabar_crash_directory)
     return()
 endif()
 cinnabar_test(directory SOURCES asynchronous_test.cpp explanation_test.cpp library_test.cpp
-                                model_test.cpp random_test.cpp similar_names_test.cpp
+                                model_test.cpp random_test.cpp restarted_calls_test.cpp
+                                similar_names_test.cpp
               LIBRARIES crash_directory LABELS crash UNOPTIMISED)
 
 if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)

@@ -204,6 +204,57 @@ TICKING = """
     }
 """
 
+# A signal for the process is pending each time that the main thread continues. If it always waited
+# for the computing thread to take that signal, the loop would last for minutes.
+BESIDE_COMPUTING = """
+    #include <pthread.h>
+    #include <sys/wait.h>
+    #include <unistd.h>
+    static void* compute(void* unused) { for (;;); }
+    int main(void) {
+        pthread_t thread;
+        pthread_create(&thread, 0, compute, 0);
+        for (int i = 0; i < 1000; ++i) {
+            if (fork() == 0) _exit(0);
+            wait(0);
+        }
+    }
+"""
+
+# After a pause, any thread may take the signal. The program ends well once the main thread has
+# continued soon after another thread's handler, and not only after the tracer's 30 ms.
+AFTER_HANDLER = """
+    #include <pthread.h>
+    #include <signal.h>
+    #include <sys/epoll.h>
+    #include <time.h>
+    #include <unistd.h>
+    static volatile long handled_at;
+    static long now(void) {
+        struct timespec time;
+        clock_gettime(CLOCK_MONOTONIC, &time);
+        return time.tv_sec * 1000 + time.tv_nsec / 1000000;
+    }
+    static void handle(int number) { if (gettid() != getpid()) usleep(2000), handled_at = now(); }
+    static void* idle(void* unused) { for (;;) pause(); }
+    int main(void) {
+        const int poller = epoll_create1(0);
+        const pid_t server = getpid();
+        pthread_t thread;
+        signal(SIGUSR1, handle);
+        const pid_t other = fork();
+        while (other == 0)
+            usleep(60000), kill(server, SIGSTOP), usleep(5000), kill(server, SIGUSR1),
+                kill(server, SIGCONT);
+        for (int i = 0; i < 3; ++i) pthread_create(&thread, 0, idle, 0);
+        do {
+            handled_at = 0;
+            epoll_wait(poller, &(struct epoll_event){0}, 1, -1);
+        } while (now() - handled_at > 10);
+        kill(other, SIGKILL);
+    }
+"""
+
 # A pause ends the wait without a tracer too.
 PAUSED = """
     #include <signal.h>
@@ -324,6 +375,16 @@ class Signals(DirectoryRun):
         self.write("tick.c", TICKING)
         self.shell("cc -w -pthread tick.c -o tick")
         self.crash(OK, f"./tick; {COMMIT}", "ls", "--images", "1", "--workload-seconds", "40")
+
+    def test_a_computing_thread_does_not_keep_the_main_thread_stopped(self):
+        self.write("children.c", BESIDE_COMPUTING)
+        self.shell("cc -w -pthread children.c -o children")
+        self.crash(OK, f"./children; {COMMIT}", "ls", "--images", "1", "--workload-seconds", "60")
+
+    def test_the_main_thread_continues_when_the_handler_of_its_signal_has_returned(self):
+        self.write("handler.c", AFTER_HANDLER)
+        self.shell("cc -w -D_GNU_SOURCE -pthread handler.c -o handler")
+        self.crash(OK, f"./handler; {COMMIT}", "ls", "--images", "1", "--workload-seconds", "40")
 
     def test_a_pause_ends_a_wait(self):
         self.write("paused.c", PAUSED)
