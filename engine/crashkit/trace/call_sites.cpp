@@ -10,6 +10,7 @@
 
 #include "crashkit/search/source_line.hpp"
 #include "crashkit/trace/file_call.hpp"
+#include "crashkit/trace/paths.hpp"
 
 #define LIBDWFL(name) reinterpret_cast<decltype(&(name))>(::dlsym(libdw(), #name))
 
@@ -26,8 +27,15 @@ int find_no_debug_file(Dwfl_Module*, void**, const char*, Dwarf_Addr, const char
     return -1;
 }
 
+// A CPython that was built from source has debug information, which says nothing of the script.
+bool is_of_python(const std::string& path) {
+    const std::string name = last_name_of(path);
+    return name.starts_with("python3.") || name.starts_with("libpython3.") ||
+           last_name_of(parent_of(path)) == "lib-dynload";
+}
+
 bool is_debuggable(const MappedRange& range) {
-    return range.is_executable && has_source_lines(range.path);
+    return range.is_executable && !is_of_python(range.path) && has_source_lines(range.path);
 }
 
 std::shared_ptr<Dwfl> unwinder_for(pid_t thread) {
@@ -89,7 +97,7 @@ std::string CallSites::of(pid_t thread) {
         const std::string path = LIBDWFL(dwfl_module_info)(module, nullptr, nullptr, nullptr,
                                                            nullptr, nullptr, nullptr, nullptr);
         const auto [line, is_unknown] = lines_.try_emplace({path, address - bias});
-        if (is_unknown) line->second = own_source_line(path, address - bias);
+        if (is_unknown && !is_of_python(path)) line->second = own_source_line(path, address - bias);
         if (line->second.empty()) continue;
         text += (text.empty() ? "" : ", called") + line->second;
         if (++count == kLinesMax) break;

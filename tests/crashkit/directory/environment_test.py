@@ -68,6 +68,20 @@ class Environment(DirectoryRun):
         self.assertRegex(self.crash(VIOLATION, ["./w"], CHECK_LINES, "--fixes", "0"),
                          r"source: call 1 in main.save at w.go:6, called in main.main at w.go:10\n")
 
+    def test_nor_is_it_a_line_of_cpython(self):
+        self.write("save.c", """
+            #include <fcntl.h>
+            #include <unistd.h>
+            void save(void) { write(open("db/log", O_WRONLY), "ore\\n", 4); }
+        """)
+        self.write("w.c", 'void save(void);\nint main(void) { save(); puts("ore"); }')
+        for library in "libpython3.13.so.1.0", "lib-dynload/mmap.so", "libown.so":
+            self.shell(f"mkdir -p lib-dynload; cc -w -g -shared -fPIC save.c -o {library}; "
+                       f"cc -w -g -include stdio.h w.c ./{library} -o w; : > db/log")
+            said = self.crash(VIOLATION, ["./w"], CHECK_LINES, "--fixes", "0")
+            self.assertRegex(said, r"source: call 1 .*in main at w.c:2\n")
+            self.assertEqual("save.c" in said, library == "libown.so", said)
+
 
 if __name__ == "__main__":
     unittest.main()

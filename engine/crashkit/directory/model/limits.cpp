@@ -62,7 +62,7 @@ const char* sentence_on(Limit limit) {
         case Limit::source_lines: break;
     }
     return "a blamed call has no source line, which needs debug information in the program's own "
-           "files; a store to a mapping never has one";
+           "files; a store to a mapping never has one, and neither has a script";
 }
 
 }  // namespace
