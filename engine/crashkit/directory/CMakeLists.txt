@@ -3,7 +3,7 @@ if(NOT SECCOMP_FOUND)
     return()
 endif()
 cinnabar_room(crash_directory
-    SOURCES driver.cpp function_subject.cpp run.cpp stray_signals.cpp
+    SOURCES driver.cpp function_subject.cpp run.cpp
             model/attributes.cpp model/call_text.cpp model/crash_point.cpp model/directory_state.cpp
             model/limits.cpp model/recording.cpp model/sector_store.cpp model/similar_names.cpp
             model/timeline.cpp

@@ -40,7 +40,6 @@ struct Context {
     std::vector<Violation> violations = {};
     std::vector<Violation> accepted = {};
     bool has_outside_checker = false;
-    bool has_steady_failure = false;  // See require_steady_failure().
     // Each run of the workload reads standard input from here, unless that is negative.
     off_t input_at = ::lseek(STDIN_FILENO, 0, SEEK_CUR);
 

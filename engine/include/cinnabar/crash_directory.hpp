@@ -105,10 +105,9 @@ struct DirectoryOptions {
 // Errors: invalid_argument (a function is missing, test.recover is set, an option is out of range,
 // the directories overlap, the data exceeds bytes_max, the recovery writes through a link out of
 // its copy, it fails without a crash both before and after the workload, parallel recoveries
-// collide, a recovery or restart fails only at times after a signal that tracing may misdirect,
-// failing calls could not restore the directory, the workload does not repeat its calls or cannot
-// run twice, or the recording is of another build, directory or sector size); not_found (the
-// directory or the recording does not exist, or the workload changed nothing); corrupt (the
+// collide, failing calls could not restore the directory, the workload does not repeat its calls
+// or cannot run twice, or the recording is of another build, directory or sector size); not_found
+// (the directory or the recording does not exist, or the workload changed nothing); corrupt (the
 // recording); io (the system forbids ptrace or seccomp, a file cannot be read or written, a
 // recovery finds no space in its copy, or the oracle died).
 Result<Report> run_directory(const std::string& directory, const Test& test,

@@ -325,37 +325,31 @@ class Signals(DirectoryRun):
         self.write("runs", "")
         self.write("fail.sh", f"{before}; echo >> runs; echo late; [ $(wc -l < runs) -gt {times} ]")
 
-    def test_a_recovery_that_fails_only_at_times_after_an_ignored_signal_gets_no_verdict(self):
+    def test_one_that_fails_only_at_times_keeps_its_violation_and_its_image(self):
         self.build_short_wait()
-        for times in 1, 2:
-            self.write_failing(times)
+        self.write_failing(1)
+        self.assertRegex(self.crash(VIOLATION, COMMIT, "sh fail.sh"), "(?s)second recovery.*EINTR")
+        self.assertTrue((self.images / "violation-1.dir").is_dir())
+
+    def test_one_that_always_fails_gets_no_verdict_and_is_told_too(self):
+        self.build_short_wait()
+        for before, is_told in ("./wait unlimited", True), ("true", False):
+            self.write_failing(1000, before)
             said = self.crash(USAGE, COMMIT, "sh fail.sh")
-            self.assertRegex(said, "no verdict.*late.*passed when it was repeated.*EINTR")
-        self.write_failing(1000)
-        self.assertRegex(self.crash(USAGE, COMMIT, "sh fail.sh"), "without a crash(.|\n)*EINTR")
+            self.assertIn("fails without a crash", said)
+            self.assertEqual("EINTR" in said, is_told, said)
 
-    def test_without_such_a_signal_it_is_not_deterministic(self):
-        self.write_failing(1, before="true")
-        self.assertIn("a second recovery", self.crash(VIOLATION, COMMIT, "sh fail.sh"))
-
-    def test_a_restart_that_fails_only_at_times_after_an_ignored_signal_gets_no_verdict(self):
+    def test_a_restart_that_fails_after_an_ignored_signal_is_told_of_interrupted_waits(self):
         self.build_short_wait()
         workload = f"""[ -z "$CINNABAR_RESTARTED" ] || [ -e db/done ] || sh fail.sh >&2
             {COMMIT}; touch db/done"""
         for options in ("--restart",), ("--fail", "kill"):
-            for times, code in (2, USAGE), (1000, VIOLATION):
-                with self.subTest(options=options, times=times):
+            for before, is_told in ("./wait unlimited", True), ("true", False):
+                with self.subTest(options=options, before=before):
                     self.shell("rm -f db/done")
-                    self.write_failing(times)
-                    said = self.crash(code, workload, "ls", "--images", "4", *options)
-                    self.assertIn("EINTR", said)
-                    self.assertEqual("passed when it was repeated" in said, code == USAGE, said)
-
-    def test_a_restart_that_fails_on_what_a_kill_leaves_outside_is_a_violation(self):
-        self.build_short_wait()
-        workload = f"""./wait unlimited; [ ! -e lock ] || {{ rm lock; exit 3; }}
-            touch lock; {COMMIT}; rm lock"""
-        self.assertIn("the restart fails", self.crash(VIOLATION, workload, "ls", "--fail", "kill"))
+                    self.write_failing(1000, before)
+                    said = self.crash(VIOLATION, workload, "ls", "--images", "4", *options)
+                    self.assertEqual("EINTR" in said, is_told, said)
 
     def test_the_main_thread_wakes_for_a_handled_signal_that_comes_with_another_one(self):
         self.write("server.c", SERVER)

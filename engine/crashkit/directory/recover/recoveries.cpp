@@ -4,7 +4,6 @@
 #include <vector>
 
 #include "base/check.hpp"
-#include "crashkit/directory/stray_signals.hpp"
 #include "crashkit/search/findings.hpp"
 #include "crashkit/search/tracing_remarks.hpp"
 #include "crashkit/trace/failures.hpp"
@@ -62,11 +61,6 @@ Verdict Recoveries::judge(const DirectoryState& state, std::string_view printed,
         return {};
     }
     if (verdict.what.empty() || !confirms) return verdict;
-    if (known.first.has_stray_signal)
-        require_steady_failure(context_, verdict.what, [&] {
-            known.second = {};
-            return !verdict_on(run_alone(known.second, state, printed), printed).what.empty();
-        });
     const Outcome& second = run_alone(known.second, state, printed);
     if (&second == known.first.outcome || !verdict_on(second, printed).what.empty()) return verdict;
     return {ViolationKind::not_deterministic,
@@ -160,7 +154,6 @@ void Recoveries::finish_one() {
         time_.note_end(std::chrono::steady_clock::now() - run.began);
     run.outcome = &*outcomes_.emplace(recovered.ending, std::move(recovered.said)).first;
     run.found_address_in_use = recovered.found_address_in_use;
-    run.has_stray_signal = recovered.has_stray_signal;
     for (const std::string& pattern : recovered.changes.patterns)
         run.pattern_of_changes += std::hash<std::string>()(pattern);
     has_opened_ = has_opened_ || recovered.has_opened_its_image || context_.has_outside_checker;

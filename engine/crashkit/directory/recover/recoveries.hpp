@@ -52,7 +52,6 @@ class Recoveries {
         bool is_started = false;
         bool is_alone = true;
         bool found_address_in_use = false;
-        bool has_stray_signal = false;
         uint64_t pattern_of_changes = 0;
         std::chrono::milliseconds time_max{0};
         std::chrono::steady_clock::time_point began = {};

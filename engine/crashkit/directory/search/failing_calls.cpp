@@ -8,7 +8,6 @@
 #include "crashkit/directory/model/similar_names.hpp"
 #include "crashkit/directory/search/causes.hpp"
 #include "crashkit/directory/search/endings.hpp"
-#include "crashkit/directory/stray_signals.hpp"
 #include "crashkit/explain/violation.hpp"
 #include "crashkit/search/turns.hpp"
 #include "crashkit/trace/failures.hpp"
@@ -127,8 +126,7 @@ class FailingRuns {
         for (const Violation& fault : faults_of_restart(*run.restart))
             reruns_.add_ending(examination, with_directory_at_restart(run, fault).first);
         if (const auto failed = reruns_.failure_of_restart(run))
-            reruns_.unless_stopped(
-                [&] { add_failed_restart(injection, run, examination, *failed); });
+            reruns_.unless_stopped([&] { add_failed_restart(run, examination, *failed); });
         else if (run.restart->ending.deaths.empty())
             reruns_.remark_on_restart(run, after, example);
     }
@@ -155,11 +153,10 @@ class FailingRuns {
     }
 
     // A program need not start on a directory that its recovery may refuse.
-    void add_failed_restart(const Injection& injection, const WorkloadRun& run,
-                            const Examination& examination, const Violation& violation) {
+    void add_failed_restart(const WorkloadRun& run, const Examination& examination,
+                            const Violation& violation) {
         auto [found, state] = with_directory_at_restart(run, violation);
-        const size_t printed = run.recording.calls[run.restart.value().call].printed;
-        if (printed == 0) {
+        if (run.recording.calls[run.restart.value().call].printed == 0) {
             Recoveries recoveries(context_, run.recording, reruns_.subject(), 1);
             if (recoveries.has_refused(state, "") && recoveries.may_refuse())
                 return context_.remark(
@@ -167,23 +164,7 @@ class FailingRuns {
                     "before the first output",
                     examination.scope.circumstance);
         }
-        if (run.restart.value().has_stray_signal)
-            rule_out_tracing(injection, run.recording, state, printed, violation);
         reruns_.add_ending(examination, std::move(found));
-    }
-
-    // A real failure may need the same directory, which another run of the workload need not leave.
-    // It may also need what only a whole run leaves outside of the directory.
-    void rule_out_tracing(const Injection& injection, const Recording& recording,
-                          const DirectoryState& state, size_t printed, const Violation& violation) {
-        const auto restart = [&] {
-            return reruns_.record_restart(recording, state,
-                                          std::string_view(recording.output).substr(0, printed));
-        };
-        require_steady_failure(context_, violation.what, [&] {
-            return reruns_.fails_again(restart) ||
-                   reruns_.fails_again([&] { return reruns_.record(injection); });
-        });
     }
 
     Reruns& reruns_;

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "crashkit/directory/search/endings.hpp"
-#include "crashkit/directory/stray_signals.hpp"
 #include "crashkit/explain/violation.hpp"
 #include "crashkit/trace/paths.hpp"
 
@@ -40,11 +39,8 @@ class PowerFailures {
     void restart_from(const RestartImage& image, uint64_t runs) {
         CrashPoint point(timeline_, timeline_.crash_points()[image.point]);
         point.select(image.selection);
-        const auto record = [&] {
-            return reruns_.record_restart(first_, point.state(),
-                                          timeline_.output_before(point.time()));
-        };
-        const WorkloadRun run = record();
+        const WorkloadRun run =
+            reruns_.record_restart(point.state(), timeline_.output_before(point.time()));
         if (reruns_.is_interrupted()) return;
         const Restart& restart = run.restart.value();
         const Violation crash = crash_at(timeline_, image.point);
@@ -70,12 +66,7 @@ class PowerFailures {
         };
         unfinished_ += reruns_.search(examination) ? 0 : 1;
         std::vector<Violation> all = faults_of_restart(restart);
-        if (const auto failed = reruns_.failure_of_restart(run)) {
-            if (all.empty() && restart.has_stray_signal)
-                require_steady_failure(context_, failed->what,
-                                       [&] { return reruns_.fails_again(record); });
-            all.push_back(*failed);
-        }
+        if (const auto failed = reruns_.failure_of_restart(run)) all.push_back(*failed);
         if (all.empty()) return reruns_.remark_on_restart(run, "a power failure", failure);
         examination.is_saved_with_violations = false;
         examination.annotate = [&](Violation& violation) {

@@ -24,10 +24,6 @@ std::string first_after(const std::string& example, const std::string& last_word
            (last_words.empty() ? "" : ", with the standard error " + quoted_words(last_words));
 }
 
-void install(const Recording& recording, const DirectoryState& state) {
-    DirectoryImage(recording, recording.root).install(state);
-}
-
 bool has_restart_printed(const WorkloadRun& run) {
     return run.recording.output.size() > run.recording.calls[run.restart.value().call].printed;
 }
@@ -46,6 +42,10 @@ std::chrono::milliseconds Reruns::patience() const {
     return std::min(options.workload_time_max, std::max(kShortestPatience, 10 * first_.time));
 }
 
+void Reruns::install(const DirectoryState& state) const {
+    DirectoryImage(first_.recording, first_.recording.root).install(state);
+}
+
 void Reruns::unless_stopped(const std::function<void()>& step) try {
     if (!is_interrupted_) step();
 } catch (const Stopped&) {
@@ -53,15 +53,14 @@ void Reruns::unless_stopped(const std::function<void()>& step) try {
 }
 
 WorkloadRun Reruns::record(const Injection& injection) {
-    install(first_.recording, DirectoryState(first_.recording));
+    install(DirectoryState(first_.recording));
     WorkloadRun run = record_workload(context_, subject_, patience(), injection);
     is_interrupted_ = run.ending.kind == Ending::Kind::stopped;
     return run;
 }
 
-WorkloadRun Reruns::record_restart(const Recording& recording, const DirectoryState& image,
-                                   std::string_view printed) {
-    install(recording, image);
+WorkloadRun Reruns::record_restart(const DirectoryState& image, std::string_view printed) {
+    install(image);
     WorkloadRun run = directory::record_restart(context_, subject_, patience(), printed);
     is_interrupted_ = run.ending.kind == Ending::Kind::stopped;
     return run;
@@ -136,12 +135,6 @@ std::optional<Violation> Reruns::failure_of_restart(const WorkloadRun& run) cons
                                          usual_deaths_);
 }
 
-bool Reruns::fails_again(const std::function<WorkloadRun()>& repeat) const {
-    if (is_interrupted_) return true;
-    const WorkloadRun run = repeat();
-    return is_interrupted_ || failure_of_restart(run).has_value();
-}
-
 void Reruns::add_ending(const Examination& examination, Explanation found) {
     found.violation.cause.append(kCauseSeparator).append(examination.scope.circumstance);
     add_finding(context_, examination, std::move(found));
@@ -175,7 +168,7 @@ void rerun_workload(Context& context, const WorkloadRun& first, Subject& subject
     if (context.options.uses_recording) present.emplace(record_directory(context));
     const Recording& kept = present ? *present : first.recording;
     const auto restore = [&] {
-        install(kept, final_state_of(kept));
+        DirectoryImage(kept, kept.root).install(final_state_of(kept));
         if (::syncfs(open_to_read(kept.root).get()) != 0)
             throw_system_error("cannot sync the tested directory");
     };

@@ -31,17 +31,14 @@ class Reruns {
     void require_second_run();
     // The run begins with the directory's initial content.
     WorkloadRun record(const Injection& injection);
-    // The image is a state of that recording.
-    WorkloadRun record_restart(const Recording& recording, const DirectoryState& image,
-                               std::string_view printed);
+    // The image is a state of the first recording.
+    WorkloadRun record_restart(const DirectoryState& image, std::string_view printed);
 
     // For a run that shares the time with so many others, and whose failure or restart is `call`.
     Examination examination_of(const WorkloadRun& run, size_t call, uint64_t runs) const;
     // Returns whether the search has completed its rounds.
     bool search(const Examination& examination);
     std::optional<Violation> failure_of_restart(const WorkloadRun& run) const;
-    // Makes a run with a restart. If the test is interrupted, the restart counts as failed.
-    bool fails_again(const std::function<WorkloadRun()>& repeat) const;
     // Adds the violation of an ending, with the examination's circumstance in its cause.
     void add_ending(const Examination& examination, Explanation found);
     // On an ending that is no violation, but not what a program would choose either. `after` is the
@@ -56,6 +53,7 @@ class Reruns {
 
   private:
     std::chrono::milliseconds patience() const;
+    void install(const DirectoryState& state) const;
 
     Context& context_;
     const WorkloadRun& first_;
