@@ -16,6 +16,14 @@ class ParallelCalls : public StoreNodes {
         owner_ = start(1, {2, 3, 4});
         bank_ = start(2, {1, 3});
         audit_ = start(3, {1, 2, 4});
+        // If two nodes dial each other at once, the higher one gives up its session. That would
+        // abort a transaction that has reached it by way of the third node.
+        const auto connect = [](const StoreNode& higher, const StoreNode& lower) {
+            must(higher.rpc->wait_for(lower.address, milliseconds(60'000)));
+        };
+        connect(*bank_, *owner_);
+        connect(*audit_, *owner_);
+        connect(*audit_, *bank_);
     }
     void TearDown() override {
         owner_.reset();
