@@ -126,8 +126,8 @@ Report test_workload(Context& context, Subject& subject) {
             "io_uring_setup was made to fail with ENOSYS, so the program's use of io_uring is not "
             "tested");
     context.remark_on_limits_of(recording);
-    if (run.has_stray_signal && !recording.workload_end.empty())
-        context.remark(kInterruptedWaitRemark);
+    const bool may_have_failed_of_tracing = run.has_stray_signal && !recording.workload_end.empty();
+    if (may_have_failed_of_tracing) context.remark(kInterruptedWaitRemark);
     Report report;
     report.stopped = run.ending.kind == Ending::Kind::stopped;
     if (!report.stopped && !recording.changes.empty())
@@ -135,15 +135,17 @@ Report test_workload(Context& context, Subject& subject) {
     report.workload_end = recording.workload_end;
     subject.complete(recording.output, report);
     if (recording.changes.empty() && report.clean() && !report.stopped)
-        throw_error(Errc::not_found,
-                    (report.workload_end.empty() ? "the workload" : report.workload_end + ", and") +
-                        " changed nothing in " + in_quotes(recording.root) +
-                        (recording.asks_for_io_uring
-                             ? "; it asked for io_uring, which fails here with ENOSYS"
-                             : "") +
-                        (recording.limits.contains(Limit::other_root)
-                             ? "; a chroot or another mount namespace is not supported"
-                             : ""));
+        throw_error(
+            Errc::not_found,
+            (report.workload_end.empty() ? "the workload" : report.workload_end + ", and") +
+                " changed nothing in " + in_quotes(recording.root) +
+                (recording.asks_for_io_uring
+                     ? "; it asked for io_uring, which fails here with ENOSYS"
+                     : "") +
+                (recording.limits.contains(Limit::other_root)
+                     ? "; a chroot or another mount namespace is not supported"
+                     : "") +
+                (may_have_failed_of_tracing ? std::string("; ") + kInterruptedWaitRemark : ""));
     return report;
 }
 
@@ -194,12 +196,6 @@ Report run_here(Context& context, Subject& subject) {
         Violation& misuse = report.violations.emplace_back();
         misuse.kind = ViolationKind::misuse;
         misuse.what = reason.what();
-    } catch (Error& error) {
-        // There is no report then, but this remark may name the cause.
-        if (error.code != Errc::io &&
-            std::ranges::count(context.remarks, kInterruptedWaitRemark, &Remark::rule) != 0)
-            error.message.append("; ").append(kInterruptedWaitRemark);
-        throw;
     }
     const std::vector<Remark> on_accepted = context.accepted_causes.remarks_on(report);
     report.remarks.insert(report.remarks.begin(), on_accepted.begin(), on_accepted.end());

@@ -337,7 +337,7 @@ class Signals(DirectoryRun):
             self.write_failing(1000, before)
             said = self.crash(USAGE, COMMIT, "sh fail.sh")
             self.assertIn("fails without a crash", said)
-            self.assertEqual("EINTR" in said, is_told, said)
+            self.assertEqual("EINTR" in said.split("It says")[0], is_told, said)
 
     def test_a_restart_that_fails_after_an_ignored_signal_is_told_of_interrupted_waits(self):
         self.build_short_wait()

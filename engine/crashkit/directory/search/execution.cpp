@@ -6,6 +6,7 @@
 
 #include "crashkit/directory/search/causes.hpp"
 #include "crashkit/directory/search/fixes.hpp"
+#include "crashkit/search/tracing_remarks.hpp"
 #include "crashkit/search/turns.hpp"
 #include "crashkit/trace/failures.hpp"
 
@@ -14,6 +15,13 @@ namespace cinnabar::crash::directory {
 namespace {
 
 constexpr size_t kTargetPoints = 8;  // at each end of the stretch in which the target may fail
+
+// An error has no remarks, but this one may name its cause.
+std::string possible_harm(const Context& context) {
+    const bool is_remarked =
+        std::ranges::count(context.remarks, kInterruptedWaitRemark, &Remark::rule) != 0;
+    return is_remarked ? std::string("; ") + kInterruptedWaitRemark : "";
+}
 
 }  // namespace
 
@@ -157,8 +165,8 @@ void TimelineExecution::add_failure(const Pending& image, const Verdict& verdict
             throw_error(Errc::invalid_argument,
                         "there is no verdict, because the recovery fails without a crash, both "
                         "before and after the workload; run it on a copy of the directory, and "
-                        "correct it. It says: " +
-                            *failure);
+                        "correct it" +
+                            possible_harm(context_) + ". It says: " + *failure);
     CrashPoint point(timeline_, timeline_.crash_points()[image.point]);
     point.select(image.selection);
     const auto explains = [&](const Explanation& known) {
