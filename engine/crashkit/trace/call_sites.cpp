@@ -30,12 +30,12 @@ int find_no_debug_file(Dwfl_Module*, void**, const char*, Dwarf_Addr, const char
 // A CPython that was built from source has debug information, which says nothing of the script.
 bool is_of_python(const std::string& path) {
     const std::string name = last_name_of(path);
-    return name.starts_with("python3.") || name.starts_with("libpython3.") ||
-           last_name_of(parent_of(path)) == "lib-dynload";
+    return name == "python" || name == "python3" || name.starts_with("python3.") ||
+           name.starts_with("libpython") || last_name_of(parent_of(path)) == "lib-dynload";
 }
 
 bool is_debuggable(const MappedRange& range) {
-    return range.is_executable && !is_of_python(range.path) && has_source_lines(range.path);
+    return range.is_executable && has_source_lines(range.path);
 }
 
 std::shared_ptr<Dwfl> unwinder_for(pid_t thread) {
@@ -81,14 +81,14 @@ std::vector<uint64_t> interrupted_addresses(pid_t thread) {
     return addresses;
 }
 
-std::string CallSites::of(pid_t thread) {
+CallSite CallSites::of(pid_t thread) {
     const auto [known, is_new] = unwinders_.try_emplace(thread);
     if (is_new && std::ranges::any_of(mapped_ranges(thread), is_debuggable))
         known->second = unwinder_for(thread);
     Dwfl* const unwinder = known->second.get();
-    if (unwinder == nullptr) return "";
-    std::string text;
-    size_t count = 0;
+    if (unwinder == nullptr) return {};
+    CallSite site;
+    size_t count = 0, own_count = 0;
     for (const StackFrame& frame : stack_of(unwinder, thread)) {
         const Dwarf_Addr address = frame.address - 1;
         Dwfl_Module* const module = LIBDWFL(dwfl_addrmodule)(unwinder, address);
@@ -96,13 +96,17 @@ std::string CallSites::of(pid_t thread) {
         if (module == nullptr || LIBDWFL(dwfl_module_getelf)(module, &bias) == nullptr) continue;
         const std::string path = LIBDWFL(dwfl_module_info)(module, nullptr, nullptr, nullptr,
                                                            nullptr, nullptr, nullptr, nullptr);
+        const bool is_own = !is_of_python(path);
+        if (!is_own && count >= kLinesMax) continue;
         const auto [line, is_unknown] = lines_.try_emplace({path, address - bias});
-        if (is_unknown && !is_of_python(path)) line->second = own_source_line(path, address - bias);
+        if (is_unknown) line->second = own_source_line(path, address - bias);
         if (line->second.empty()) continue;
+        std::string& text = is_own ? site.source : site.in_interpreter;
         text += (text.empty() ? "" : ", called") + line->second;
-        if (++count == kLinesMax) break;
+        ++count;
+        if (is_own && ++own_count == kLinesMax) break;
     }
-    return text;
+    return site;
 }
 
 }  // namespace cinnabar::crash
@@ -115,8 +119,8 @@ std::vector<uint64_t> cinnabar::crash::interrupted_addresses(pid_t) {
     return {};
 }
 
-std::string cinnabar::crash::CallSites::of(pid_t) {
-    return "";
+cinnabar::crash::CallSite cinnabar::crash::CallSites::of(pid_t) {
+    return {};
 }
 
 #endif

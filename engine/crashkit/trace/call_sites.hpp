@@ -8,6 +8,7 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -19,10 +20,19 @@ namespace cinnabar::crash {
 // it. It needs no debug information, but finds none without libdw.
 std::vector<uint64_t> interrupted_addresses(pid_t thread);
 
+struct CallSite {
+    std::string source;  // " in save at store.c:12, called in main at store.c:40", or nothing
+    // The innermost lines of CPython. They mean nothing to a user, but tell calls apart.
+    std::string in_interpreter;
+
+    bool operator<(const CallSite& other) const {
+        return std::tie(source, in_interpreter) < std::tie(other.source, other.in_interpreter);
+    }
+};
+
 class CallSites {
   public:
-    // " in save at store.c:12, called in main at store.c:40", or nothing. The thread is stopped.
-    std::string of(pid_t thread);
+    CallSite of(pid_t thread);  // The thread is stopped.
     // A thread has ended, or code may have been loaded.
     void forget() { unwinders_.clear(); }
 

@@ -82,6 +82,17 @@ class Environment(DirectoryRun):
             self.assertRegex(said, r"source: call 1 .*in main at w.c:2\n")
             self.assertEqual("save.c" in said, library == "libown.so", said)
 
+    def test_calls_from_different_lines_of_cpython_are_different_places(self):
+        line = 'write(log, "ore\\n", 4), fsync(log);\n'
+        places = []
+        for body in line + line, f"for (int i = 0; i < 2; ++i) {line}":
+            self.write("w.c", "#include <fcntl.h>\n#include <unistd.h>\n"
+                              f'int main(void) {{ int log = open("db/log", O_WRONLY);\n{body} }}')
+            self.shell("cc -w -g w.c -o python3; : > db/log")
+            self.crash(OK, ["./python3"], "ls")
+            places.append(self.report()["places"])
+        self.assertGreater(*places)
+
 
 if __name__ == "__main__":
     unittest.main()

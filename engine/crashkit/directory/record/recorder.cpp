@@ -269,7 +269,7 @@ void CallRecorder::end(const FileCall& call, std::optional<int64_t> result) {
     limits_.note_recorded(call.thread);
     const auto [site, is_new] = site_numbers_.try_emplace(
         call_sites_.of(call.thread), static_cast<uint32_t>(recording_.sites.size()));
-    if (is_new) recording_.sites.push_back(site->first);
+    if (is_new) recording_.sites.push_back(site->first.source);
     for (Call& made : std::span(recording_.calls).subspan(before)) made.site = site->second;
 }
 

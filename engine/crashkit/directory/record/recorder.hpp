@@ -122,7 +122,7 @@ class CallRecorder final : public Observer, private RecordedCalls {
     std::map<pid_t, InFlight> in_flight_;
     PartsInProgress parts_;
     CallSites call_sites_;
-    std::map<std::string, uint32_t> site_numbers_{{"", 0}};
+    std::map<CallSite, uint32_t> site_numbers_{{{}, 0}};
     Replies replies_{recording_.root, *this};
     LimitWatch limits_{recording_, options_.failing_calls};
     std::optional<uint64_t> output_date_;  // of the output that is being written
