@@ -84,6 +84,21 @@ bool Replies::shares_memory(Process& process) {
     return process.shares_memory;
 }
 
+// A new program keeps no mapping. If the call fails, the mappings are found again.
+void Replies::before_new_program(Process& process) const {
+    if (!std::exchange(process.shares_memory, false)) return;
+    process.has_shared_memory_before = true;
+    advance(process, {kPresent});
+}
+
+// The child of a program with shared memory is likely to map it again. It may also unmap it before
+// its next traced call.
+void Replies::before_mapping(Process& process, const FileCall& call) {
+    if (is_constant(call.path, call.maps_writable)) return;
+    process.may_have_shared_ranges = true;
+    process.shares_memory = process.shares_memory || process.has_shared_memory_before;
+}
+
 Replies::Clock Replies::clock_of(Process& process) {
     if (process.is_writer || shares_memory(process)) return {now(), true, now()};
     return {std::max(process.clock.calls, floor_), process.clock.follows_reply,
@@ -135,7 +150,10 @@ bool Replies::begin(const FileCall& call) {
                 release(process, call.descriptor, call.status.value(),
                         call.verb == Verb::shut_down);
             break;
-        case Verb::release_all: release_all(process, call.thread); break;
+        case Verb::release_all:
+            release_all(process, call.thread);
+            if (!call.is("close_range")) before_new_program(process);
+            break;
         case Verb::exit:
             release_all(process, call.thread);
             exit(process, clock_of(process).calls);
@@ -156,9 +174,7 @@ bool Replies::begin(const FileCall& call) {
             publish(process, listeners_[call.status->st_ino]);
             break;
         case Verb::map:
-        case Verb::share:
-            if (!is_constant(call.path, call.maps_writable)) process.may_have_shared_ranges = true;
-            break;
+        case Verb::share: before_mapping(process, call); break;
         case Verb::accept:
         case Verb::reap:
         case Verb::wait: return true;

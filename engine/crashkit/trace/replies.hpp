@@ -82,6 +82,7 @@ class Replies {
         Clock clock;
         bool is_writer = false;  // It has changed the directory, or a child of it has.
         bool shares_memory = false;
+        bool has_shared_memory_before = false;  // It has started a new program since.
         // It is unknown until the mappings are first read. That is too slow for every message.
         std::optional<bool> may_have_shared_ranges = {};
         bool has_exited = false;
@@ -104,6 +105,8 @@ class Replies {
     uint64_t now() const { return calls_.count(); }
     Process& process_of(pid_t thread);
     bool shares_memory(Process& process);
+    void before_new_program(Process& process) const;
+    static void before_mapping(Process& process, const FileCall& call);
     Clock clock_of(Process& process);
     Clock message_from(Process& process, const Channel& channel);
     void advance(Process& process, Clock to) const;

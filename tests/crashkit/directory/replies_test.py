@@ -85,6 +85,24 @@ acknowledge()
 os.write(go[1], b"1")
 """
 
+# The server has a shared mapping, as a JVM has, and starts its own client.
+CLIENT_OF_PARENT = """
+file = os.memfd_create("flag")
+os.truncate(file, 1)
+memory = mmap.mmap(file, 1)
+(request, out), (reply, ask) = connected(sys.argv[1])
+if os.fork() == 0:
+    os.dup2(reply, 0)
+    os.dup2(ask, 9)
+    os.dup2(file, 8)
+    os.set_inheritable(8, True)
+    os.execvp("sh", ["sh", "-c", "%s"])
+os.read(request, 9)
+log = put()
+%s
+os.wait()
+"""
+
 HTTP_SERVER = """
     import http.server, os, socketserver, sys
     log = os.open("db/log", os.O_WRONLY | os.O_APPEND)
@@ -276,6 +294,31 @@ acknowledge()"""))
         for memory in "anonymous", "of_file", "of_system_v":
             with self.subTest(memory):
                 self.run_script(OK, SHARES_LATE % memory)
+
+    def test_a_client_that_has_started_a_new_program_shares_no_memory_with_its_parent(self):
+        client = "echo put >&9; read x; sleep 0.5; echo stored"
+        for code, steps in ((VIOLATION, "os.write(out, b'OK\\n'); os.fsync(log)"),
+                            (OK, "os.fsync(log); os.write(out, b'OK\\n')")):
+            self.run_script(code, CLIENT_OF_PARENT % (client, steps))
+
+    def test_what_a_client_has_learnt_in_shared_memory_outlasts_a_new_program(self):
+        self.run_script(OK, "m = mmap.mmap(-1, 1)\n"
+                        "reply = serve(lambda out: (log := put(), os.write(out, b'OK'), "
+                        "os.fsync(log), m.write(b'1'), os.read(out, 1)))\n"
+                        "os.read(reply, 2)\nwhile not m[0]: pass\n"
+                        "os.execvp('echo', ['echo', 'stored'])")
+
+    def test_a_new_program_may_map_that_memory_again_for_a_moment(self):
+        self.write("client.py", """
+            import mmap, os
+            os.write(9, b"put")
+            os.read(0, 3)
+            with mmap.mmap(8, 1) as flag:
+                while not flag[0]: pass
+            os.write(1, b"stored\\n")
+        """)
+        self.run_script(OK, CLIENT_OF_PARENT % (
+            f"exec {PYTHON} client.py", "os.write(out, b'OK'); os.fsync(log); memory[0] = 1"))
 
     def test_a_shell_that_reaps_the_server_unasked_hides_nothing(self):
         self.write("server.py", ONE_REPLY_SERVER)
