@@ -1,6 +1,7 @@
 // What all parts of one directory test share.
 #pragma once
 
+#include <algorithm>
 #include <functional>
 #include <string>
 #include <vector>
@@ -8,6 +9,7 @@
 #include "cinnabar/crash_directory.hpp"
 #include "crashkit/directory/model/recording.hpp"
 #include "crashkit/directory/search/accepted.hpp"
+#include "crashkit/search/tracing_remarks.hpp"
 #include "crashkit/trace/tracer.hpp"
 
 namespace cinnabar::crash::directory {
@@ -48,6 +50,12 @@ struct Context {
         for (const Remark& known : remarks)
             if (known.rule == rule) return;
         remarks.push_back({rule, example, 1});
+    }
+    // An error has no remarks. This is for the message of one that a stray signal may have caused.
+    std::string possible_harm() const {
+        const bool is_remarked =
+            std::ranges::count(remarks, kInterruptedWaitRemark, &Remark::rule) != 0;
+        return is_remarked ? std::string("; ") + kInterruptedWaitRemark : "";
     }
     void remark_on_limits_of(const Recording& recording) {
         for (const auto& [limit, example] : recording.limits) remark(text_of(limit), example);

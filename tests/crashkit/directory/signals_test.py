@@ -351,6 +351,14 @@ class Signals(DirectoryRun):
                     said = self.crash(VIOLATION, workload, "ls", "--images", "4", *options)
                     self.assertEqual("EINTR" in said, is_told, said)
 
+    def test_so_is_one_that_fails_without_a_crash(self):
+        self.build_short_wait()
+        for before, is_told in ("./wait unlimited", True), ("true", False):
+            self.write_failing(1000, before)
+            said = self.crash(USAGE, f'[ -z "$CINNABAR_RESTARTED" ] || sh fail.sh; {COMMIT}', "ls",
+                              "--images", "4", "--restart")
+            self.assertEqual("EINTR" in said, is_told, said)
+
     def test_the_main_thread_wakes_for_a_handled_signal_that_comes_with_another_one(self):
         self.write("server.c", SERVER)
         self.shell("cc -w -D_GNU_SOURCE -pthread server.c -o server")

@@ -138,7 +138,8 @@ class WorkloadTracer {
         Restart restart{run_.recording.calls.size() - 1};
         std::string errors;
         restart.ending = trace(start, errors);
-        if (recorder_.has_stray_signal() && !text_of_ending(restart.ending, time_max_).empty())
+        restart.has_stray_signal = recorder_.has_stray_signal();
+        if (restart.has_stray_signal && !text_of_ending(restart.ending, time_max_).empty())
             context_.remark(kInterruptedWaitRemark);
         restart.last_words = last_words_in(errors);
         restart.error = error_lines_in(errors);

@@ -13,8 +13,9 @@ namespace cinnabar::crash::directory {
 struct Restart {
     size_t call = 0;  // It marks the restart in the recording.
     Ending ending = {};
-    std::string last_words = {};  // the end of its standard error
-    std::string error = {};       // as error_lines_in() gives it
+    std::string last_words = {};    // the end of its standard error
+    std::string error = {};         // as error_lines_in() gives it
+    bool has_stray_signal = false;  // It may also be of the run before the restart.
 };
 
 struct WorkloadRun {

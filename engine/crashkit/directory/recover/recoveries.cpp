@@ -86,7 +86,8 @@ const Recoveries::Outcome& Recoveries::outcome_of(const DirectoryState& state,
                      : alone.empty() ? "an image that passes alone failed with " + in_quotes(beside)
                                      : "an image that fails alone has passed") +
                     "; derive their ports and outside files from $CINNABAR_SLOT, raise their time "
-                    "limit, or use one job");
+                    "limit, or use one job" +
+                    context_.possible_harm());
 }
 
 const Recoveries::Outcome& Recoveries::run_alone(Run& run, const DirectoryState& state,

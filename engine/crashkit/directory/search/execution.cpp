@@ -6,7 +6,6 @@
 
 #include "crashkit/directory/search/causes.hpp"
 #include "crashkit/directory/search/fixes.hpp"
-#include "crashkit/search/tracing_remarks.hpp"
 #include "crashkit/search/turns.hpp"
 #include "crashkit/trace/failures.hpp"
 
@@ -15,13 +14,6 @@ namespace cinnabar::crash::directory {
 namespace {
 
 constexpr size_t kTargetPoints = 8;  // at each end of the stretch in which the target may fail
-
-// An error has no remarks, but this one may name its cause.
-std::string possible_harm(const Context& context) {
-    const bool is_remarked =
-        std::ranges::count(context.remarks, kInterruptedWaitRemark, &Remark::rule) != 0;
-    return is_remarked ? std::string("; ") + kInterruptedWaitRemark : "";
-}
 
 }  // namespace
 
@@ -166,7 +158,7 @@ void TimelineExecution::add_failure(const Pending& image, const Verdict& verdict
                         "there is no verdict, because the recovery fails without a crash, both "
                         "before and after the workload; run it on a copy of the directory, and "
                         "correct it" +
-                            possible_harm(context_) + ". It says: " + *failure);
+                            context_.possible_harm() + ". It says: " + *failure);
     CrashPoint point(timeline_, timeline_.crash_points()[image.point]);
     point.select(image.selection);
     const auto explains = [&](const Explanation& known) {

@@ -95,8 +95,9 @@ void Reruns::require_second_run() {
             throw_error(Errc::invalid_argument,
                         "restarts need a workload that can run twice in its directory, and a "
                         "recovery that accepts the output of both runs; the second finds "
-                        "CINNABAR_RESTARTED=1. Without any failure: " +
-                            wrong);
+                        "CINNABAR_RESTARTED=1" +
+                            (failure && !restart.has_stray_signal ? "" : context_.possible_harm()) +
+                            ". Without any failure: " + wrong);
     });
 }
 
