@@ -87,16 +87,17 @@ bool Replies::shares_memory(Process& process) {
 // A new program keeps no mapping. If the call fails, the mappings are found again.
 void Replies::before_new_program(Process& process) const {
     if (!std::exchange(process.shares_memory, false)) return;
-    process.has_shared_memory_before = true;
+    process.shared_memory_before_exec = true;
     advance(process, {kPresent});
 }
 
-// The child of a program with shared memory is likely to map it again. It may also unmap it before
-// its next traced call.
+// A mapping may be gone before its process makes the next traced call, and is then never seen. The
+// programs that were started with shared memory are likely to use it so, or to relay what another
+// process has learnt there. They count as sharing again.
 void Replies::before_mapping(Process& process, const FileCall& call) {
     if (is_constant(call.path, call.maps_writable)) return;
     process.may_have_shared_ranges = true;
-    process.shares_memory = process.shares_memory || process.has_shared_memory_before;
+    for (auto& [number, any] : processes_) any.shares_memory |= any.shared_memory_before_exec;
 }
 
 Replies::Clock Replies::clock_of(Process& process) {

@@ -82,7 +82,7 @@ class Replies {
         Clock clock;
         bool is_writer = false;  // It has changed the directory, or a child of it has.
         bool shares_memory = false;
-        bool has_shared_memory_before = false;  // It has started a new program since.
+        bool shared_memory_before_exec = false;
         // It is unknown until the mappings are first read. That is too slow for every message.
         std::optional<bool> may_have_shared_ranges = {};
         bool has_exited = false;
@@ -106,7 +106,7 @@ class Replies {
     Process& process_of(pid_t thread);
     bool shares_memory(Process& process);
     void before_new_program(Process& process) const;
-    static void before_mapping(Process& process, const FileCall& call);
+    void before_mapping(Process& process, const FileCall& call);
     Clock clock_of(Process& process);
     Clock message_from(Process& process, const Channel& channel);
     void advance(Process& process, Clock to) const;

@@ -317,8 +317,9 @@ acknowledge()"""))
                 while not flag[0]: pass
             os.write(1, b"stored\\n")
         """)
-        self.run_script(OK, CLIENT_OF_PARENT % (
-            f"exec {PYTHON} client.py", "os.write(out, b'OK'); os.fsync(log); memory[0] = 1"))
+        steps = "os.write(out, b'OK'); os.fsync(log); memory[0] = 1"
+        for client in f"exec {PYTHON} client.py", f"x=$({PYTHON} client.py); echo $x":
+            self.run_script(OK, CLIENT_OF_PARENT % (client, steps))
 
     def test_a_shell_that_reaps_the_server_unasked_hides_nothing(self):
         self.write("server.py", ONE_REPLY_SERVER)
