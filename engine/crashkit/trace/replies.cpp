@@ -66,6 +66,7 @@ Replies::Process& Replies::process_of(pid_t thread) {
 }
 
 bool Replies::shares_memory(Process& process) {
+    if (std::exchange(process.may_have_learnt_in_memory, false)) advance(process, {kPresent});
     if (process.shares_memory) return true;
     if (process.may_have_shared_ranges == false) return false;
     const std::vector<MappedRange> own = shared_ranges_of(process.number);
@@ -84,20 +85,21 @@ bool Replies::shares_memory(Process& process) {
     return process.shares_memory;
 }
 
-// A new program keeps no mapping. If the call fails, the mappings are found again.
-void Replies::before_new_program(Process& process) const {
-    if (!std::exchange(process.shares_memory, false)) return;
-    process.shared_memory_before_exec = true;
-    advance(process, {kPresent});
-}
-
-// A mapping may be gone before its process makes the next traced call, and is then never seen. The
-// programs that were started with shared memory are likely to use it so, or to relay what another
-// process has learnt there. They count as sharing again.
+// A mapping may be gone before its process sends or prints, and shares_memory() would never see it.
+// All segments of System V count as one file.
 void Replies::before_mapping(Process& process, const FileCall& call) {
     if (is_constant(call.path, call.maps_writable)) return;
     process.may_have_shared_ranges = true;
-    for (auto& [number, any] : processes_) any.shares_memory |= any.shared_memory_before_exec;
+    if (!call.status && !call.is("shmat")) return;
+    MappedFile& file =
+        mapped_files_[call.status ? std::pair(call.status->st_dev, call.status->st_ino)
+                                  : std::pair<dev_t, ino_t>()];
+    file.is_writable = file.is_writable || call.maps_writable || call.is("shmat");
+    std::erase_if(file.users, [this](pid_t user) { return !processes_.contains(user); });
+    file.users.insert(process.number);
+    if (file.first_user == 0) file.first_user = process.number;
+    if (!file.is_writable || (file.users.size() == 1 && file.first_user == process.number)) return;
+    for (const pid_t user : file.users) processes_.at(user).may_have_learnt_in_memory = true;
 }
 
 Replies::Clock Replies::clock_of(Process& process) {
@@ -153,7 +155,9 @@ bool Replies::begin(const FileCall& call) {
             break;
         case Verb::release_all:
             release_all(process, call.thread);
-            if (!call.is("close_range")) before_new_program(process);
+            // A new program keeps no mapping. If the call fails, the mappings are found again.
+            if (!call.is("close_range") && std::exchange(process.shares_memory, false))
+                advance(process, {kPresent});
             break;
         case Verb::exit:
             release_all(process, call.thread);

@@ -17,6 +17,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 
 #include "crashkit/trace/channels.hpp"
 
@@ -82,7 +83,7 @@ class Replies {
         Clock clock;
         bool is_writer = false;  // It has changed the directory, or a child of it has.
         bool shares_memory = false;
-        bool shared_memory_before_exec = false;
+        bool may_have_learnt_in_memory = false;  // Its clock does not show that yet.
         // It is unknown until the mappings are first read. That is too slow for every message.
         std::optional<bool> may_have_shared_ranges = {};
         bool has_exited = false;
@@ -90,6 +91,11 @@ class Replies {
         // A thread's look has surely returned when that thread makes its next call.
         std::map<pid_t, FileCall> looks = {};
         std::map<pid_t, Clock> children_ended = {};  // It has not waited for them yet.
+    };
+    struct MappedFile {
+        pid_t first_user = 0;
+        std::set<pid_t> users;  // They have mapped it at some time.
+        bool is_writable = false;
     };
     struct Message {
         Clock clock;  // It is not lower than that of an earlier message.
@@ -105,7 +111,6 @@ class Replies {
     uint64_t now() const { return calls_.count(); }
     Process& process_of(pid_t thread);
     bool shares_memory(Process& process);
-    void before_new_program(Process& process) const;
     void before_mapping(Process& process, const FileCall& call);
     Clock clock_of(Process& process);
     Clock message_from(Process& process, const Channel& channel);
@@ -135,6 +140,7 @@ class Replies {
     std::map<pid_t, Process> processes_;
     std::map<Channel, Messages> messages_;
     std::map<std::string, Rendezvous> rendezvous_;
+    std::map<std::pair<dev_t, ino_t>, MappedFile> mapped_files_;
     std::map<ino_t, std::string> listeners_;  // and their names
     // The clocks of the last changes outside of the directory. A path that ends with a slash stands
     // for the list of a directory's names.

@@ -318,8 +318,26 @@ acknowledge()"""))
             os.write(1, b"stored\\n")
         """)
         steps = "os.write(out, b'OK'); os.fsync(log); memory[0] = 1"
-        for client in f"exec {PYTHON} client.py", f"x=$({PYTHON} client.py); echo $x":
-            self.run_script(OK, CLIENT_OF_PARENT % (client, steps))
+        for client in "exec {}", "x=$({}); echo $x", "{}; true", "{} | cat":
+            self.run_script(OK, CLIENT_OF_PARENT % (client.format(f"{PYTHON} client.py"), steps))
+
+    def test_so_may_a_server(self):
+        self.run_script(OK, """
+file = os.memfd_create("flag")
+os.truncate(file, 1)
+def tell():
+    with mmap.mmap(file, 1) as memory:
+        memory[0] = 1
+go = os.pipe()
+reply = serve(lambda out: (log := put(), os.write(out, b'OK'), os.fsync(log),
+                           select.select([go[0]], [], []), tell()))
+os.read(reply, 2)
+flag = mmap.mmap(file, 1)
+os.write(go[1], b'1')
+while not flag[0]: pass
+select.select([reply], [], [])
+acknowledge()
+""")
 
     def test_a_shell_that_reaps_the_server_unasked_hides_nothing(self):
         self.write("server.py", ONE_REPLY_SERVER)
