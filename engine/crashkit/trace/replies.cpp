@@ -61,12 +61,16 @@ Replies::Process& Replies::process_of(pid_t thread) {
     const auto known = processes_.find(parent);
     if (known != processes_.end())
         for (const auto& [other, call] : known->second.looks) look(known->second, call);
-    const Clock clock = known == processes_.end() ? Clock{now(), false} : known->second.clock;
+    Clock clock = known == processes_.end() ? Clock{now(), false} : known->second.clock;
+    if (known != processes_.end() && known->second.may_have_learnt_in_memory) clock.calls = now();
     return processes_.try_emplace(number, Process{number, parent, clock}).first->second;
 }
 
 bool Replies::shares_memory(Process& process) {
-    if (std::exchange(process.may_have_learnt_in_memory, false)) advance(process, {kPresent});
+    if (std::exchange(process.may_have_learnt_in_memory, false)) {
+        if (process.clock.follows_reply) limits_.insert(Limit::shared_memory);
+        advance(process, {kPresent});
+    }
     if (process.shares_memory) return true;
     if (process.may_have_shared_ranges == false) return false;
     const std::vector<MappedRange> own = shared_ranges_of(process.number);
@@ -86,20 +90,34 @@ bool Replies::shares_memory(Process& process) {
 }
 
 // A mapping may be gone before its process sends or prints, and shares_memory() would never see it.
-// All segments of System V count as one file.
+// The kernel lists a segment of System V with its id as the inode.
 void Replies::before_mapping(Process& process, const FileCall& call) {
     if (is_constant(call.path, call.maps_writable)) return;
     process.may_have_shared_ranges = true;
     if (!call.status && !call.is("shmat")) return;
-    MappedFile& file =
-        mapped_files_[call.status ? std::pair(call.status->st_dev, call.status->st_ino)
-                                  : std::pair<dev_t, ino_t>()];
+    const FileId id =
+        call.status ? FileId(call.status->st_dev, call.status->st_ino) : FileId(0, call.offset);
+    MappedFile& file = mapped_files_.try_emplace(id, MappedFile{process.number}).first->second;
     file.is_writable = file.is_writable || call.maps_writable || call.is("shmat");
-    std::erase_if(file.users, [this](pid_t user) { return !processes_.contains(user); });
-    file.users.insert(process.number);
-    if (file.first_user == 0) file.first_user = process.number;
-    if (!file.is_writable || (file.users.size() == 1 && file.first_user == process.number)) return;
-    for (const pid_t user : file.users) processes_.at(user).may_have_learnt_in_memory = true;
+    if (file.only_user != process.number) file.only_user = 0;
+    if (!file.is_writable || file.only_user != 0) return;
+    for (auto& [number, any] : processes_)
+        if (number == process.number || (!any.shares_memory && any.maps(id.second)))
+            any.may_have_learnt_in_memory = true;
+}
+
+// The device is not compared, because that of a mapping differs from stat's on overlayfs and btrfs.
+bool Replies::Process::maps(ino_t inode) const {
+    return may_have_shared_ranges != false &&
+           std::ranges::count(shared_ranges_of(number), inode, &MappedRange::inode) != 0;
+}
+
+bool Replies::may_be_stored_to(const struct stat& status, const Process& reader) const {
+    const auto file = mapped_files_.find({status.st_dev, status.st_ino});
+    return file != mapped_files_.end() && file->second.is_writable &&
+           std::ranges::any_of(processes_, [&](const auto& other) {
+               return other.first != reader.number && other.second.maps(status.st_ino);
+           });
 }
 
 Replies::Clock Replies::clock_of(Process& process) {
@@ -378,6 +396,8 @@ void Replies::look(Process& process, const FileCall& call) {
         if (const auto changed = paths_.find(path); changed != paths_.end())
             advance(process, {changed->second});
     if (!call.is_on_regular_file()) return;
+    if (process.clock.calls < now() && may_be_stored_to(call.status.value(), process))
+        return advance(process, {kPresent});
     const auto written =
         messages_.find({Channel::Kind::file, call.status->st_dev, call.status->st_ino});
     if (written != messages_.end()) advance(process, written->second.sent.back().clock);

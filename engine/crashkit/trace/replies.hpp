@@ -84,17 +84,19 @@ class Replies {
         bool is_writer = false;  // It has changed the directory, or a child of it has.
         bool shares_memory = false;
         bool may_have_learnt_in_memory = false;  // Its clock does not show that yet.
-        // It is unknown until the mappings are first read. That is too slow for every message.
+        // It is unknown until the mappings are first read, which is too slow for every message.
         std::optional<bool> may_have_shared_ranges = {};
         bool has_exited = false;
         Stage stage = Stage::idle;
         // A thread's look has surely returned when that thread makes its next call.
         std::map<pid_t, FileCall> looks = {};
         std::map<pid_t, Clock> children_ended = {};  // It has not waited for them yet.
+
+        bool maps(ino_t inode) const;
     };
+    using FileId = std::pair<dev_t, ino_t>;
     struct MappedFile {
-        pid_t first_user = 0;
-        std::set<pid_t> users;  // They have mapped it at some time.
+        pid_t only_user = 0;  // It is 0 once a second process has mapped the file.
         bool is_writable = false;
     };
     struct Message {
@@ -112,6 +114,8 @@ class Replies {
     Process& process_of(pid_t thread);
     bool shares_memory(Process& process);
     void before_mapping(Process& process, const FileCall& call);
+    // Whether another process has a mapping through which it may change the file.
+    bool may_be_stored_to(const struct stat& status, const Process& reader) const;
     Clock clock_of(Process& process);
     Clock message_from(Process& process, const Channel& channel);
     void advance(Process& process, Clock to) const;
@@ -140,7 +144,7 @@ class Replies {
     std::map<pid_t, Process> processes_;
     std::map<Channel, Messages> messages_;
     std::map<std::string, Rendezvous> rendezvous_;
-    std::map<std::pair<dev_t, ino_t>, MappedFile> mapped_files_;
+    std::map<FileId, MappedFile> mapped_files_;
     std::map<ino_t, std::string> listeners_;  // and their names
     // The clocks of the last changes outside of the directory. A path that ends with a slash stands
     // for the list of a directory's names.

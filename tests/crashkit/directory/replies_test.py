@@ -103,6 +103,32 @@ log = put()
 os.wait()
 """
 
+# The server maps memory after its sync, and stores to it.
+MAPPING_SERVER = """
+import ctypes
+def use_segment():
+    libc = ctypes.CDLL(None)
+    libc.shmat.restype = ctypes.c_void_p
+    number = libc.shmget(0, 1, 0o600)
+    memory = libc.shmat(number, None, 0)
+    libc.shmctl(number, 0, None)
+    libc.shmdt(ctypes.c_void_p(memory))
+    return bytearray(1)
+def body(out):
+    log = put()
+    os.write(out, b"OK")
+    os.fsync(log)
+    memory = {later}
+    memory[0] = 1
+    os.write(finished[1], b"1")
+    os.read(out, 1)
+file, finished = os.memfd_create("flag"), os.pipe()
+os.truncate(file, 1)
+{before}
+os.read(serve(body), 2)
+{learns}
+"""
+
 HTTP_SERVER = """
     import http.server, os, socketserver, sys
     log = os.open("db/log", os.O_WRONLY | os.O_APPEND)
@@ -338,6 +364,22 @@ while not flag[0]: pass
 select.select([reply], [], [])
 acknowledge()
 """)
+
+    def test_a_brief_mapping_or_a_read_of_a_mapped_file_is_a_sign(self):
+        for learns in ("while not os.pread(file, 1, 0)[0]: pass\nacknowledge()",
+                       "with mmap.mmap(file, 1) as flag:\n    while not flag[0]: pass\n"
+                       "os.system('echo stored')"):
+            with self.subTest(learns):
+                self.run_script(OK, MAPPING_SERVER.format(before="pass", later="mmap.mmap(file, 1)",
+                                                          learns=learns))
+
+    def test_a_mapping_that_the_client_has_dropped_or_never_had_is_none(self):
+        for before, later in (("mmap.mmap(file, 1).close()", "mmap.mmap(file, 1)"),
+                              ("use_segment()", "use_segment()")):
+            with self.subTest(before):
+                self.run_script(VIOLATION, MAPPING_SERVER.format(
+                    before=before, later=later,
+                    learns="select.select([finished[0]], [], [])\nacknowledge()"))
 
     def test_a_shell_that_reaps_the_server_unasked_hides_nothing(self):
         self.write("server.py", ONE_REPLY_SERVER)
