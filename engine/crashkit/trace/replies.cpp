@@ -396,7 +396,8 @@ void Replies::look(Process& process, const FileCall& call) {
         if (const auto changed = paths_.find(path); changed != paths_.end())
             advance(process, {changed->second});
     if (!call.is_on_regular_file()) return;
-    if (process.clock.calls < now() && may_be_stored_to(call.status.value(), process))
+    const bool reads = call.verb == Verb::receive || call.input;
+    if (reads && process.clock.calls < now() && may_be_stored_to(call.status.value(), process))
         return advance(process, {kPresent});
     const auto written =
         messages_.find({Channel::Kind::file, call.status->st_dev, call.status->st_ino});

@@ -10,6 +10,7 @@ CHECK = """f() { set -- $(od -An -v -td8 -N128 "$1")
     [ $1 = 0 ] || [ $9 != 0 ] || { echo "the job is counted and not there"; exit 1; }
     [ $1 -ge $(wc -l) ] || { echo "an acknowledged job is lost"; exit 1; }; }; f"""
 
+CHECK_DONE = """f() { ! grep -q done || [ $(od -An -td8 -N8 "$1") = 1 ]; }; f"""
 JOB = """
     #include <libpmem.h>
     #include <sys/syscall.h>
@@ -221,9 +222,8 @@ class Programs(InstructionRun):
             pool[0] = 1; __asm__ volatile("clwb %0" : "+m"(pool[0]));
             if (is_right) __asm__ volatile("sfence");
             puts("done"); fflush(stdout);""")
-        check = """f() { ! grep -q done || [ $(od -An -td8 -N8 "$1") = 1 ]; }; f"""
         for code, mode in (OK, "right"), (VIOLATION, "faulty"):
-            self.crash(code, f"./job FILE {mode}", check, "--fixes", "0")
+            self.crash(code, f"./job FILE {mode}", CHECK_DONE, "--fixes", "0")
 
     def test_a_workload_that_fails_after_an_ignored_signal_is_told_of_interrupted_waits(self):
         self.build("#include <pthread.h>\n#include <signal.h>\n"
@@ -234,6 +234,23 @@ class Programs(InstructionRun):
             return is_right ? 0 : 3;""")
         for code, mode in (IO, "failing"), (IO, "quiet"), (OK, "right"):
             self.assertEqual("EINTR" in self.job(code, mode), mode == "failing", mode)
+
+    def test_an_early_reply_to_a_shell_that_the_workload_has_started(self):
+        self.build("#include <sys/socket.h>\n#include <sys/wait.h>", """
+            int ends[2]; char request[4];
+            socketpair(AF_UNIX, SOCK_STREAM, 0, ends);
+            if (fork() == 0) {
+                dup2(ends[1], 0);
+                execlp("sh", "sh", "-c", "echo put >&0; read x; sleep 0.5; echo done", NULL);
+            }
+            read(ends[0], request, 4);
+            pool[0] = 1;
+            if (is_right) msync((void*)pool, 4096, MS_SYNC);
+            write(ends[0], "\\n", 1);
+            msync((void*)pool, 4096, MS_SYNC);
+            wait(0);""")
+        for code, mode in (OK, "right"), (VIOLATION, "faulty"):
+            self.crash(code, f"./job FILE {mode}", CHECK_DONE, "--fixes", "0")
 
     def test_lines_that_are_never_flushed_do_not_hide_the_states_of_one_that_is(self):
         check = """f() { set -- $(od -An -td8 -N32 "$1"); [ $2 = 0 -o $3 != 0 ]; }; f"""
