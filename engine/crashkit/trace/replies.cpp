@@ -61,17 +61,13 @@ Replies::Process& Replies::process_of(pid_t thread) {
     const auto known = processes_.find(parent);
     if (known != processes_.end())
         for (const auto& [other, call] : known->second.looks) look(known->second, call);
-    Clock clock = known == processes_.end() ? Clock{now(), false} : known->second.clock;
-    if (known != processes_.end() && known->second.may_have_learnt_in_memory) clock.calls = now();
+    const Clock clock = known == processes_.end() ? Clock{now(), false} : known->second.clock;
     return processes_.try_emplace(number, Process{number, parent, clock}).first->second;
 }
 
 bool Replies::shares_memory(Process& process) {
-    if (std::exchange(process.may_have_learnt_in_memory, false)) {
-        if (process.clock.follows_reply) limits_.insert(Limit::shared_memory);
-        advance(process, {kPresent});
-    }
-    if (process.shares_memory) return true;
+    if (process.shares_memory || (process.shared_before_exec && mapped_files_.are_shared()))
+        return true;
     if (process.may_have_shared_ranges == false) return false;
     const std::vector<MappedRange> own = shared_ranges_of(process.number);
     if (!process.may_have_shared_ranges) process.may_have_shared_ranges = !own.empty();
@@ -89,35 +85,19 @@ bool Replies::shares_memory(Process& process) {
     return process.shares_memory;
 }
 
-// A mapping may be gone before its process sends or prints, and shares_memory() would never see it.
-// The kernel lists a segment of System V with its id as the inode.
 void Replies::before_mapping(Process& process, const FileCall& call) {
     if (is_constant(call.path, call.maps_writable)) return;
     process.may_have_shared_ranges = true;
-    if (!call.status && !call.is("shmat")) return;
-    const FileId id =
-        call.status ? FileId(call.status->st_dev, call.status->st_ino) : FileId(0, call.offset);
-    MappedFile& file = mapped_files_.try_emplace(id, MappedFile{process.number}).first->second;
-    file.is_writable = file.is_writable || call.maps_writable || call.is("shmat");
-    if (file.only_user != process.number) file.only_user = 0;
-    if (!file.is_writable || file.only_user != 0) return;
-    for (auto& [number, any] : processes_)
-        if (number == process.number || (!any.shares_memory && any.maps(id.second)))
-            any.may_have_learnt_in_memory = true;
+    mapped_files_.note_mapping(process.number, call);
 }
 
-// The device is not compared, because that of a mapping differs from stat's on overlayfs and btrfs.
-bool Replies::Process::maps(ino_t inode) const {
-    return may_have_shared_ranges != false &&
-           std::ranges::count(shared_ranges_of(number), inode, &MappedRange::inode) != 0;
-}
-
-bool Replies::may_be_stored_to(const struct stat& status, const Process& reader) const {
-    const auto file = mapped_files_.find({status.st_dev, status.st_ino});
-    return file != mapped_files_.end() && file->second.is_writable &&
-           std::ranges::any_of(processes_, [&](const auto& other) {
-               return other.first != reader.number && other.second.maps(status.st_ino);
-           });
+// A new program keeps no mapping, so a client that a JVM has started can be followed. It can reach
+// that memory again only through a file. If the call fails, the mappings are found again.
+void Replies::before_exec(Process& process) {
+    mapped_files_.note_exec(process.number);
+    if (!std::exchange(process.shares_memory, false)) return;
+    process.shared_before_exec = true;
+    advance(process, {kPresent});
 }
 
 Replies::Clock Replies::clock_of(Process& process) {
@@ -173,9 +153,7 @@ bool Replies::begin(const FileCall& call) {
             break;
         case Verb::release_all:
             release_all(process, call.thread);
-            // A new program keeps no mapping. If the call fails, the mappings are found again.
-            if (!call.is("close_range") && std::exchange(process.shares_memory, false))
-                advance(process, {kPresent});
+            if (!call.is("close_range")) before_exec(process);
             break;
         case Verb::exit:
             release_all(process, call.thread);
@@ -396,9 +374,8 @@ void Replies::look(Process& process, const FileCall& call) {
         if (const auto changed = paths_.find(path); changed != paths_.end())
             advance(process, {changed->second});
     if (!call.is_on_regular_file()) return;
-    const bool reads = call.verb == Verb::receive || call.input;
-    if (reads && process.clock.calls < now() && may_be_stored_to(call.status.value(), process))
-        return advance(process, {kPresent});
+    if (call.verb == Verb::receive || call.input)
+        mapped_files_.note_read(process.number, call.status.value());
     const auto written =
         messages_.find({Channel::Kind::file, call.status->st_dev, call.status->st_ino});
     if (written != messages_.end()) advance(process, written->second.sent.back().clock);

@@ -20,6 +20,7 @@
 #include <utility>
 
 #include "crashkit/trace/channels.hpp"
+#include "crashkit/trace/mapped_files.hpp"
 
 namespace cinnabar::crash {
 
@@ -83,7 +84,7 @@ class Replies {
         Clock clock;
         bool is_writer = false;  // It has changed the directory, or a child of it has.
         bool shares_memory = false;
-        bool may_have_learnt_in_memory = false;  // Its clock does not show that yet.
+        bool shared_before_exec = false;
         // It is unknown until the mappings are first read, which is too slow for every message.
         std::optional<bool> may_have_shared_ranges = {};
         bool has_exited = false;
@@ -91,13 +92,6 @@ class Replies {
         // A thread's look has surely returned when that thread makes its next call.
         std::map<pid_t, FileCall> looks = {};
         std::map<pid_t, Clock> children_ended = {};  // It has not waited for them yet.
-
-        bool maps(ino_t inode) const;
-    };
-    using FileId = std::pair<dev_t, ino_t>;
-    struct MappedFile {
-        pid_t only_user = 0;  // It is 0 once a second process has mapped the file.
-        bool is_writable = false;
     };
     struct Message {
         Clock clock;  // It is not lower than that of an earlier message.
@@ -114,8 +108,7 @@ class Replies {
     Process& process_of(pid_t thread);
     bool shares_memory(Process& process);
     void before_mapping(Process& process, const FileCall& call);
-    // Whether another process has a mapping through which it may change the file.
-    bool may_be_stored_to(const struct stat& status, const Process& reader) const;
+    void before_exec(Process& process);
     Clock clock_of(Process& process);
     Clock message_from(Process& process, const Channel& channel);
     void advance(Process& process, Clock to) const;
@@ -140,11 +133,11 @@ class Replies {
     const std::string root_;
     const RecordedCalls& calls_;
     Channels channels_;
+    MappedFiles mapped_files_;
     std::map<pid_t, pid_t> threads_;  // and their processes
     std::map<pid_t, Process> processes_;
     std::map<Channel, Messages> messages_;
     std::map<std::string, Rendezvous> rendezvous_;
-    std::map<FileId, MappedFile> mapped_files_;
     std::map<ino_t, std::string> listeners_;  // and their names
     // The clocks of the last changes outside of the directory. A path that ends with a slash stands
     // for the list of a directory's names.

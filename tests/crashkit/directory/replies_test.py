@@ -103,30 +103,34 @@ log = put()
 os.wait()
 """
 
-# The server maps memory after its sync, and stores to it.
-MAPPING_SERVER = """
+SEGMENT = """
 import ctypes
-def use_segment():
+libc = ctypes.CDLL(None)
+libc.shmat.restype = ctypes.POINTER(ctypes.c_ubyte)
+number = libc.shmget(0, 1, 0o600)
+segment = libc.shmat(number, None, 0)
+libc.shmctl(number, 0, None)  # It is removed with its last user.
+os.environ["SEGMENT"] = str(number)
+"""
+
+# It learns of the sync from the memory of CLIENT_OF_PARENT, and has no mapping when it prints.
+POLLING_CLIENT = """
+import ctypes, mmap, os, sys
+def by_mapping():
+    with mmap.mmap(8, 1) as flag:
+        while not flag[0]: pass
+def by_reading():
+    while not os.pread(8, 1, 0)[0]: pass
+def by_segment():
     libc = ctypes.CDLL(None)
-    libc.shmat.restype = ctypes.c_void_p
-    number = libc.shmget(0, 1, 0o600)
-    memory = libc.shmat(number, None, 0)
-    libc.shmctl(number, 0, None)
-    libc.shmdt(ctypes.c_void_p(memory))
-    return bytearray(1)
-def body(out):
-    log = put()
-    os.write(out, b"OK")
-    os.fsync(log)
-    memory = {later}
-    memory[0] = 1
-    os.write(finished[1], b"1")
-    os.read(out, 1)
-file, finished = os.memfd_create("flag"), os.pipe()
-os.truncate(file, 1)
-{before}
-os.read(serve(body), 2)
-{learns}
+    libc.shmat.restype = ctypes.POINTER(ctypes.c_ubyte)
+    flag = libc.shmat(int(os.environ["SEGMENT"]), None, 0o10000)  # SHM_RDONLY
+    while not flag[0]: pass
+    libc.shmdt(flag)
+os.write(9, b"put")
+os.read(0, 3)
+globals()[sys.argv[1]]()
+os.write(1, b"stored\\n")
 """
 
 HTTP_SERVER = """
@@ -334,52 +338,49 @@ acknowledge()"""))
                         "os.read(reply, 2)\nwhile not m[0]: pass\n"
                         "os.execvp('echo', ['echo', 'stored'])")
 
-    def test_a_new_program_may_map_that_memory_again_for_a_moment(self):
-        self.write("client.py", """
-            import mmap, os
-            os.write(9, b"put")
-            os.read(0, 3)
-            with mmap.mmap(8, 1) as flag:
-                while not flag[0]: pass
-            os.write(1, b"stored\\n")
-        """)
-        steps = "os.write(out, b'OK'); os.fsync(log); memory[0] = 1"
-        for client in "exec {}", "x=$({}); echo $x", "{}; true", "{} | cat":
-            self.run_script(OK, CLIENT_OF_PARENT % (client.format(f"{PYTHON} client.py"), steps))
+    def test_a_new_program_may_reach_that_memory_again(self):
+        self.write("client.py", POLLING_CLIENT)
+        steps = "os.write(out, b'OK'); os.fsync(log); memory[0] = segment[0] = 1"
+        for client in ("exec {} by_mapping", "exec {} by_reading", "exec {} by_segment",
+                       "x=$({} by_mapping); echo $x"):
+            with self.subTest(client):
+                script = CLIENT_OF_PARENT % (client.format(f"{PYTHON} client.py"), steps)
+                self.run_script(OK, SEGMENT + script)
 
-    def test_so_may_a_server(self):
+    def test_so_may_the_process_that_has_mapped_it_first(self):
+        self.write("client.py", POLLING_CLIENT)
         self.run_script(OK, """
-file = os.memfd_create("flag")
-os.truncate(file, 1)
-def tell():
-    with mmap.mmap(file, 1) as memory:
-        memory[0] = 1
-go = os.pipe()
-reply = serve(lambda out: (log := put(), os.write(out, b'OK'), os.fsync(log),
-                           select.select([go[0]], [], []), tell()))
-os.read(reply, 2)
-flag = mmap.mmap(file, 1)
-os.write(go[1], b'1')
-while not flag[0]: pass
-select.select([reply], [], [])
-acknowledge()
+os.dup2(os.memfd_create("flag"), 8)
+os.truncate(8, 1)
+memory = mmap.mmap(8, 1)
+(request, out), (reply, ask) = connected(sys.argv[1])
+if os.fork() == 0:
+    os.write(out, b'1')
+    os.read(request, 9)
+    log = put()
+    os.write(out, b'OK')
+    os.fsync(log)
+    memory[0] = 1
+    os.close(ask)
+    os.read(request, 1)
+    os._exit(0)
+os.read(reply, 1)
+os.dup2(reply, 0)
+os.dup2(ask, 9)
+os.execv(sys.executable, [sys.executable, "client.py", "by_mapping"])
 """)
 
-    def test_a_brief_mapping_or_a_read_of_a_mapped_file_is_a_sign(self):
-        for learns in ("while not os.pread(file, 1, 0)[0]: pass\nacknowledge()",
-                       "with mmap.mmap(file, 1) as flag:\n    while not flag[0]: pass\n"
-                       "os.system('echo stored')"):
-            with self.subTest(learns):
-                self.run_script(OK, MAPPING_SERVER.format(before="pass", later="mmap.mmap(file, 1)",
-                                                          learns=learns))
-
-    def test_a_mapping_that_the_client_has_dropped_or_never_had_is_none(self):
-        for before, later in (("mmap.mmap(file, 1).close()", "mmap.mmap(file, 1)"),
-                              ("use_segment()", "use_segment()")):
-            with self.subTest(before):
-                self.run_script(VIOLATION, MAPPING_SERVER.format(
-                    before=before, later=later,
-                    learns="select.select([finished[0]], [], [])\nacknowledge()"))
+    def test_a_look_at_a_mapped_file_hides_no_early_reply_to_another_client(self):
+        for look in "os.pread(file, 1, 0)", "mmap.mmap(file, 1).close()":
+            with self.subTest(look):
+                self.run_script(VIOLATION, f"""
+file, finished = os.memfd_create("statistics"), os.pipe()
+os.truncate(file, 1)
+reply = serve(lambda out: (memory := mmap.mmap(file, 1), log := put(), os.write(out, b'OK'),
+                           os.fsync(log), os.write(finished[1], b'1'), os.read(out, 1)))
+read_late(reply, 2)
+{look}
+acknowledge()""")
 
     def test_a_shell_that_reaps_the_server_unasked_hides_nothing(self):
         self.write("server.py", ONE_REPLY_SERVER)

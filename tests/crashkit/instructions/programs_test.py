@@ -241,7 +241,7 @@ class Programs(InstructionRun):
             socketpair(AF_UNIX, SOCK_STREAM, 0, ends);
             if (fork() == 0) {
                 dup2(ends[1], 0);
-                execlp("sh", "sh", "-c", "echo put >&0; read x; sleep 0.5; echo done", NULL);
+                execlp("sh", "sh", "-c", "(echo put >&0; read x; sleep 0.5; echo done); :", NULL);
             }
             read(ends[0], request, 4);
             pool[0] = 1;
