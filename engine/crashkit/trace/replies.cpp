@@ -36,15 +36,10 @@ bool changes_path(const FileCall& call) {
            (call.verb >= Verb::create && call.verb <= Verb::attributes);
 }
 
-// The C library maps such files, as for its locales.
-bool is_constant(const std::string& path, bool is_writable) {
-    return !is_writable && path.starts_with("/usr/");
-}
-
 std::vector<MappedRange> shared_ranges_of(pid_t process) {
     std::vector<MappedRange> ranges = mapped_ranges(process);
     std::erase_if(ranges, [](const MappedRange& range) {
-        return !range.is_shared || is_constant(range.path, range.is_writable);
+        return !range.is_shared || is_constant_mapping(range.path, range.is_writable);
     });
     return ranges;
 }
@@ -62,7 +57,8 @@ Replies::Process& Replies::process_of(pid_t thread) {
     if (known != processes_.end())
         for (const auto& [other, call] : known->second.looks) look(known->second, call);
     const Clock clock = known == processes_.end() ? Clock{now(), false} : known->second.clock;
-    return processes_.try_emplace(number, Process{number, parent, clock}).first->second;
+    return processes_.try_emplace(number, Process{number, parent, ++programs_, clock})
+        .first->second;
 }
 
 bool Replies::shares_memory(Process& process) {
@@ -85,16 +81,10 @@ bool Replies::shares_memory(Process& process) {
     return process.shares_memory;
 }
 
-void Replies::before_mapping(Process& process, const FileCall& call) {
-    if (is_constant(call.path, call.maps_writable)) return;
-    process.may_have_shared_ranges = true;
-    mapped_files_.note_mapping(process.number, call);
-}
-
 // A new program keeps no mapping, so a client that a JVM has started can be followed. It can reach
 // that memory again only through a file. If the call fails, the mappings are found again.
 void Replies::before_exec(Process& process) {
-    mapped_files_.note_exec(process.number);
+    process.program = ++programs_;
     if (!std::exchange(process.shares_memory, false)) return;
     process.shared_before_exec = true;
     advance(process, {kPresent});
@@ -136,6 +126,7 @@ bool Replies::should_postpone(const FileCall& call) {
 
 bool Replies::begin(const FileCall& call) {
     Process& process = caller_of(call);
+    mapped_files_.note(process.program, call);
     if (changes_path(call) && !relative_to(root_, call.path)) change_outside(process, call);
     switch (call.verb) {
         case Verb::write:
@@ -175,7 +166,10 @@ bool Replies::begin(const FileCall& call) {
             publish(process, listeners_[call.status->st_ino]);
             break;
         case Verb::map:
-        case Verb::share: before_mapping(process, call); break;
+        case Verb::share:
+            if (!is_constant_mapping(call.path, call.maps_writable))
+                process.may_have_shared_ranges = true;
+            break;
         case Verb::accept:
         case Verb::reap:
         case Verb::wait: return true;
@@ -374,8 +368,6 @@ void Replies::look(Process& process, const FileCall& call) {
         if (const auto changed = paths_.find(path); changed != paths_.end())
             advance(process, {changed->second});
     if (!call.is_on_regular_file()) return;
-    if (call.verb == Verb::receive || call.input)
-        mapped_files_.note_read(process.number, call.status.value());
     const auto written =
         messages_.find({Channel::Kind::file, call.status->st_dev, call.status->st_ino});
     if (written != messages_.end()) advance(process, written->second.sent.back().clock);

@@ -81,6 +81,7 @@ class Replies {
     struct Process {
         pid_t number = 0;
         pid_t parent = 0;
+        uint64_t program = 0;  // It changes at each exec.
         Clock clock;
         bool is_writer = false;  // It has changed the directory, or a child of it has.
         bool shares_memory = false;
@@ -107,7 +108,6 @@ class Replies {
     uint64_t now() const { return calls_.count(); }
     Process& process_of(pid_t thread);
     bool shares_memory(Process& process);
-    void before_mapping(Process& process, const FileCall& call);
     void before_exec(Process& process);
     Clock clock_of(Process& process);
     Clock message_from(Process& process, const Channel& channel);
@@ -144,6 +144,7 @@ class Replies {
     std::map<std::string, uint64_t> paths_;
     uint64_t floor_ = 0;      // Any process may know of so many calls.
     uint64_t last_kill_ = 0;  // The end of any stream may tell of so many.
+    uint64_t programs_ = 0;   // So many have started.
     bool has_postponed_ = false;
     std::set<Limit> limits_;
 };

@@ -347,6 +347,13 @@ acknowledge()"""))
                 script = CLIENT_OF_PARENT % (client.format(f"{PYTHON} client.py"), steps)
                 self.run_script(OK, SEGMENT + script)
 
+    def test_so_may_it_map_a_file_that_the_server_writes(self):
+        self.write("client.py", POLLING_CLIENT)
+        steps = "os.write(out, b'OK'); os.fsync(log); os.pwrite(flag, b'1', 0)"
+        script = CLIENT_OF_PARENT % (f"exec {PYTHON} client.py by_mapping 8<>flag", steps)
+        self.run_script(OK, "flag = os.open('flag', os.O_RDWR | os.O_CREAT | os.O_TRUNC)\n"
+                            "os.truncate(flag, 1)" + script)
+
     def test_so_may_the_process_that_has_mapped_it_first(self):
         self.write("client.py", POLLING_CLIENT)
         self.run_script(OK, """
