@@ -163,7 +163,7 @@ constexpr auto kSignatures = std::to_array<Signature>({
     {"epoll_pwait2", Verb::sleep, "...T", 441},
     {"rt_sigtimedwait", Verb::sleep, "..T"},
     {"mmap", Verb::share, ""},
-    {"shmat", Verb::share, "o"},
+    {"shmat", Verb::share, ""},
 });
 constexpr uint32_t kForeignTag = kSignatures.size();
 

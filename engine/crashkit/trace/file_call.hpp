@@ -52,7 +52,7 @@ struct FileCall {
         listen,
         connect,
         accept,
-        share,   // It maps memory that is no file. The offset of shmat is the segment's id.
+        share,   // It maps shared memory that is no file.
         look,    // at a file's status, or at the names in a directory
         wait,    // for another process, by a means that is not followed further
         reap,    // It waits for a child.

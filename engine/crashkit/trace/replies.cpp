@@ -36,10 +36,15 @@ bool changes_path(const FileCall& call) {
            (call.verb >= Verb::create && call.verb <= Verb::attributes);
 }
 
+// The C library maps such files, as for its locales.
+bool is_constant(const std::string& path, bool is_writable) {
+    return !is_writable && path.starts_with("/usr/");
+}
+
 std::vector<MappedRange> shared_ranges_of(pid_t process) {
     std::vector<MappedRange> ranges = mapped_ranges(process);
     std::erase_if(ranges, [](const MappedRange& range) {
-        return !range.is_shared || is_constant_mapping(range.path, range.is_writable);
+        return !range.is_shared || is_constant(range.path, range.is_writable);
     });
     return ranges;
 }
@@ -57,13 +62,13 @@ Replies::Process& Replies::process_of(pid_t thread) {
     if (known != processes_.end())
         for (const auto& [other, call] : known->second.looks) look(known->second, call);
     const Clock clock = known == processes_.end() ? Clock{now(), false} : known->second.clock;
-    return processes_.try_emplace(number, Process{number, parent, ++programs_, clock})
-        .first->second;
+    return processes_.try_emplace(number, Process{number, parent, clock}).first->second;
 }
 
+// The answer stays true after an exec. The new program may learn of that memory in ways that are
+// not traced, such as a brief or a private mapping.
 bool Replies::shares_memory(Process& process) {
-    if (process.shares_memory || (process.shared_before_exec && mapped_files_.are_shared()))
-        return true;
+    if (process.shares_memory) return true;
     if (process.may_have_shared_ranges == false) return false;
     const std::vector<MappedRange> own = shared_ranges_of(process.number);
     if (!process.may_have_shared_ranges) process.may_have_shared_ranges = !own.empty();
@@ -79,15 +84,6 @@ bool Replies::shares_memory(Process& process) {
                     process.shares_memory = at->second.shares_memory = true;
     }
     return process.shares_memory;
-}
-
-// A new program keeps no mapping, so a client that a JVM has started can be followed. It can reach
-// that memory again only through a file. If the call fails, the mappings are found again.
-void Replies::before_exec(Process& process) {
-    process.program = ++programs_;
-    if (!std::exchange(process.shares_memory, false)) return;
-    process.shared_before_exec = true;
-    advance(process, {kPresent});
 }
 
 Replies::Clock Replies::clock_of(Process& process) {
@@ -126,7 +122,6 @@ bool Replies::should_postpone(const FileCall& call) {
 
 bool Replies::begin(const FileCall& call) {
     Process& process = caller_of(call);
-    mapped_files_.note(process.program, call);
     if (changes_path(call) && !relative_to(root_, call.path)) change_outside(process, call);
     switch (call.verb) {
         case Verb::write:
@@ -142,10 +137,7 @@ bool Replies::begin(const FileCall& call) {
                 release(process, call.descriptor, call.status.value(),
                         call.verb == Verb::shut_down);
             break;
-        case Verb::release_all:
-            release_all(process, call.thread);
-            if (!call.is("close_range")) before_exec(process);
-            break;
+        case Verb::release_all: release_all(process, call.thread); break;
         case Verb::exit:
             release_all(process, call.thread);
             exit(process, clock_of(process).calls);
@@ -167,8 +159,7 @@ bool Replies::begin(const FileCall& call) {
             break;
         case Verb::map:
         case Verb::share:
-            if (!is_constant_mapping(call.path, call.maps_writable))
-                process.may_have_shared_ranges = true;
+            if (!is_constant(call.path, call.maps_writable)) process.may_have_shared_ranges = true;
             break;
         case Verb::accept:
         case Verb::reap:

@@ -17,10 +17,8 @@
 #include <optional>
 #include <set>
 #include <string>
-#include <utility>
 
 #include "crashkit/trace/channels.hpp"
-#include "crashkit/trace/mapped_files.hpp"
 
 namespace cinnabar::crash {
 
@@ -81,12 +79,10 @@ class Replies {
     struct Process {
         pid_t number = 0;
         pid_t parent = 0;
-        uint64_t program = 0;  // It changes at each exec.
         Clock clock;
         bool is_writer = false;  // It has changed the directory, or a child of it has.
         bool shares_memory = false;
-        bool shared_before_exec = false;
-        // It is unknown until the mappings are first read, which is too slow for every message.
+        // It is unknown until the mappings are first read. That is too slow for every message.
         std::optional<bool> may_have_shared_ranges = {};
         bool has_exited = false;
         Stage stage = Stage::idle;
@@ -108,7 +104,6 @@ class Replies {
     uint64_t now() const { return calls_.count(); }
     Process& process_of(pid_t thread);
     bool shares_memory(Process& process);
-    void before_exec(Process& process);
     Clock clock_of(Process& process);
     Clock message_from(Process& process, const Channel& channel);
     void advance(Process& process, Clock to) const;
@@ -133,7 +128,6 @@ class Replies {
     const std::string root_;
     const RecordedCalls& calls_;
     Channels channels_;
-    MappedFiles mapped_files_;
     std::map<pid_t, pid_t> threads_;  // and their processes
     std::map<pid_t, Process> processes_;
     std::map<Channel, Messages> messages_;
@@ -144,7 +138,6 @@ class Replies {
     std::map<std::string, uint64_t> paths_;
     uint64_t floor_ = 0;      // Any process may know of so many calls.
     uint64_t last_kill_ = 0;  // The end of any stream may tell of so many.
-    uint64_t programs_ = 0;   // So many have started.
     bool has_postponed_ = false;
     std::set<Limit> limits_;
 };

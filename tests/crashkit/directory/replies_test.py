@@ -325,8 +325,8 @@ acknowledge()"""))
             with self.subTest(memory):
                 self.run_script(OK, SHARES_LATE % memory)
 
-    def test_a_client_that_has_started_a_new_program_shares_no_memory_with_its_parent(self):
-        client = "echo put >&9; read x; sleep 0.5; echo stored"
+    def test_a_shell_between_a_client_and_a_parent_with_shared_memory_lets_it_be_followed(self):
+        client = "sh -c 'echo put >&9; read x; sleep 0.5; echo stored'; exit $?"
         for code, steps in ((VIOLATION, "os.write(out, b'OK\\n'); os.fsync(log)"),
                             (OK, "os.fsync(log); os.write(out, b'OK\\n')")):
             self.run_script(code, CLIENT_OF_PARENT % (client, steps))
