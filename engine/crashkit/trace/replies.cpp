@@ -334,8 +334,7 @@ void Replies::release(Process& process, int descriptor, const struct stat& statu
 // Closing the reading end of a pipe tells its reader nothing.
 void Replies::release_all(Process& process, pid_t thread) {
     for (const OpenDescriptor& open : descriptors_of(thread))
-        if (open.is_writable || !S_ISFIFO(open.status.st_mode))
-            release(process, open.number, open.status, false);
+        if (!open.only_reads_pipe) release(process, open.number, open.status, false);
 }
 
 void Replies::exit(Process& process, uint64_t calls) {

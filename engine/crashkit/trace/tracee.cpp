@@ -1,5 +1,7 @@
 #include "crashkit/trace/tracee.hpp"
 
+#include <dirent.h>
+#include <fcntl.h>
 #include <sys/syscall.h>
 #include <sys/sysmacros.h>
 #include <sys/uio.h>
@@ -14,6 +16,7 @@
 #include <cstdio>
 #include <filesystem>
 #include <fstream>
+#include <memory>
 
 #include "crashkit/trace/paths.hpp"
 
@@ -75,7 +78,10 @@ SignalState signal_state_of(pid_t thread) {
         if (line.starts_with("ShdPnd:")) state.pending_for_process = mask();
         if (line.starts_with("SigBlk:")) state.blocked = mask();
         if (line.starts_with("SigIgn:")) state.ignored = mask() | kIgnoredByDefault;
-        if (line.starts_with("SigCgt:")) state.handled = mask();
+        if (line.starts_with("SigCgt:")) {
+            state.handled = mask();
+            break;  // The other fields precede it.
+        }
     }
     state.ignored &= ~state.handled;
     return state;
@@ -97,15 +103,20 @@ std::optional<uint64_t> call_in_progress(pid_t thread) {
     return state >> number && number >= 0 ? std::optional<uint64_t>(number) : std::nullopt;
 }
 
+// This runs at each exit and exec, and each component of a path in /proc is slow to look up.
 std::vector<OpenDescriptor> descriptors_of(pid_t thread) {
+    const std::unique_ptr<DIR, int (*)(DIR*)> table(
+        ::opendir((process_path(thread) + "/fd").c_str()), ::closedir);
+    if (!table) return {};
     std::vector<OpenDescriptor> found;
-    std::error_code error;
-    for (std::filesystem::directory_iterator at(process_path(thread) + "/fd", error), end;
-         !error && at != end; at.increment(error)) {
+    const int directory = ::dirfd(table.get());
+    while (const dirent* const entry = ::readdir(table.get())) {
+        const char* const name = entry->d_name;
         struct stat link = {}, status = {};
-        if (::lstat(at->path().c_str(), &link) == 0 && ::stat(at->path().c_str(), &status) == 0)
-            found.push_back(
-                {std::stoi(at->path().filename()), status, (link.st_mode & S_IWUSR) != 0});
+        if (name[0] == '.' || ::fstatat(directory, name, &status, 0) != 0) continue;
+        const bool is_pipe = S_ISFIFO(status.st_mode);
+        if (is_pipe && ::fstatat(directory, name, &link, AT_SYMLINK_NOFOLLOW) != 0) continue;
+        found.push_back({std::stoi(name), status, is_pipe && (link.st_mode & S_IWUSR) == 0});
     }
     return found;
 }

@@ -60,7 +60,7 @@ std::optional<uint64_t> call_in_progress(pid_t thread);
 struct OpenDescriptor {
     int number = -1;
     struct stat status = {};
-    bool is_writable = false;
+    bool only_reads_pipe = false;
 };
 std::vector<OpenDescriptor> descriptors_of(pid_t thread);
 // It shares the description of the process's descriptor. It is invalid before Linux 5.6.

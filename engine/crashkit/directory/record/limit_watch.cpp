@@ -15,15 +15,9 @@ namespace cinnabar::crash::directory {
 
 namespace {
 
-std::optional<struct stat> status_through(const std::string& path) {
-    struct stat status = {};
-    return ::stat(path.c_str(), &status) == 0 ? std::optional(status) : std::nullopt;
-}
-
 // False if the process is gone.
-bool differs_from_ours(pid_t thread, const std::string& link) {
-    const auto theirs = status_through(process_path(thread) + link);
-    const auto ours = status_through("/proc/self" + link);
+bool differs(const std::optional<struct stat>& ours, pid_t thread, const std::string& link) {
+    const auto theirs = os::status_of(process_path(thread) + link);
     return theirs && ours && !os::is_same_file(theirs, *ours);
 }
 
@@ -34,7 +28,7 @@ bool changes_content(const FileCall& call) {
 // The standard error is often redirected to a file, and a file without a name does not last.
 bool is_lasting_file(const FileCall& call) {
     return call.is_on_regular_file() && call.status->st_nlink > 0 &&
-           !os::is_same_file(status_through("/proc/self/fd/2"), *call.status) &&
+           !os::is_same_file(os::status_of("/proc/self/fd/2"), *call.status) &&
            !relative_to("/proc", call.path) && !relative_to("/sys", call.path);
 }
 
@@ -67,11 +61,11 @@ void LimitWatch::observe_process(pid_t thread) {
     const auto meet = [&](Limit limit) {
         recording_.meet(limit, in_quotes(link_target(program).value_or("")));
     };
-    if (differs_from_ours(thread, "/root") || differs_from_ours(thread, "/ns/mnt"))
+    if (differs(own_root_, thread, "/root") || differs(own_mounts_, thread, "/ns/mnt"))
         meet(Limit::other_root);
-    const auto file = status_through(program);
+    const auto file = os::status_of(program);
     if (!file || (file->st_mode & (S_ISUID | S_ISGID)) == 0) return;
-    const auto process = status_through(process_path(thread));
+    const auto process = os::status_of(process_path(thread));
     if (process && (((file->st_mode & S_ISUID) != 0 && file->st_uid != process->st_uid) ||
                     ((file->st_mode & S_ISGID) != 0 && file->st_gid != process->st_gid)))
         meet(Limit::privileges);

@@ -2,10 +2,12 @@
 // recording.
 #pragma once
 
+#include <optional>
 #include <set>
 
 #include "crashkit/directory/model/recording.hpp"
 #include "crashkit/trace/file_call.hpp"
+#include "os/file.hpp"
 
 namespace cinnabar::crash::directory {
 
@@ -31,6 +33,8 @@ class LimitWatch {
 
     Recording& recording_;
     const FailingCalls& failing_;
+    const std::optional<struct stat> own_root_ = os::status_of("/proc/self/root");
+    const std::optional<struct stat> own_mounts_ = os::status_of("/proc/self/ns/mnt");
     std::set<pid_t> writers_;  // These living threads have changed the directory.
     pid_t last_writer_ = 0;
     std::set<NodeId> changed_;
