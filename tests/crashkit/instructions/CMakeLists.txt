@@ -8,6 +8,6 @@ endif()
 foreach(part coverage large_pools operations programs structures tokens ways)
     add_test(NAME instructions.${part}
              COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${part}_test.py)
-    set_tests_properties(instructions.${part} PROPERTIES LABELS crash TIMEOUT 1200
+    set_tests_properties(instructions.${part} PROPERTIES LABELS crash TIMEOUT 3000
                          ENVIRONMENT "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>")
 endforeach()

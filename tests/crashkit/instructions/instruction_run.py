@@ -11,6 +11,9 @@ PROGRAM = os.environ["CINNABAR_PROGRAM"]
 HERE = Path(__file__).resolve().parent
 REPOSITORY = HERE.parents[2]
 IS_FULL = os.environ.get("CINNABAR_TEST_FULL") == "1"
+# The whole search of the queue starts a thread for most operations of each recovery. It takes over
+# two minutes on an idle machine, and several times as long beside other tests.
+RUN_SECONDS_MAX = 1800 if IS_FULL else 600
 BUILDS = [(compiler, level) for compiler in ("gcc", "clang") if shutil.which(compiler)
           for level in ("-O0", "-O2")]
 OK, NO_VERDICT, IO, VIOLATION = 0, 1, 2, 8
@@ -65,6 +68,6 @@ class InstructionRun(unittest.TestCase):
     def finish(self, code, command):
         done = subprocess.run(command, cwd=self.top, text=True, errors="replace",
                               stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                              stderr=subprocess.STDOUT, timeout=600)
+                              stderr=subprocess.STDOUT, timeout=RUN_SECONDS_MAX)
         self.assertEqual(done.returncode, code, done.stdout)
         return done.stdout
