@@ -325,9 +325,10 @@ void Replies::release(Process& process, int descriptor, const struct stat& statu
     Messages& messages = messages_[*channel];
     if (messages.is_shut_down) return;
     const Clock message = message_from(process, *channel);
-    messages.released = {std::max(messages.released.value_or(Clock()).calls, message.calls),
-                         message.follows_reply,
-                         std::max(messages.released.value_or(Clock()).replied, message.replied)};
+    const Clock earlier = messages.released.value_or(Clock());
+    messages.released = {std::max(earlier.calls, message.calls),
+                         earlier.follows_reply || message.follows_reply,
+                         std::max(earlier.replied, message.replied)};
     messages.is_shut_down = shuts_down && channel->kind != Channel::Kind::other_sockets;
 }
 

@@ -55,6 +55,22 @@ acknowledge()
 os.write(go[1], b"1")
 """
 
+# The end of a pipe is the reply. The server does the first steps, and the client then the second.
+END_OF_PIPE = """
+reply, finished = os.pipe(), os.pipe()
+server = os.fork()
+if server == 0:
+    log = put()
+    %s
+    os.write(finished[1], b"1")
+    signal.pause()
+%s
+os.read(reply[0], 1)
+select.select([finished[0]], [], [])
+acknowledge()
+os.kill(server, 9)
+"""
+
 # A child of the client reads the reply that follows the sync, and passes it on in memory.
 SHARES_LATE = """
 import ctypes
@@ -238,6 +254,20 @@ os.write(go[1], b"1")
         self.run_script(OK, script % "os.fsync(log), os.kill(os.getpid(), 9)")
         self.run_script(OK, script % "os.fsync(log), signal.raise_signal(15)")
         self.run_script(VIOLATION, LATE % ("log := put(), os.close(out), os.fsync(log)"))
+
+    def test_the_end_of_a_pipe_is_a_reply_whichever_process_closes_it_last(self):
+        close = "os.close(reply[1])"
+        for client in (close, f"select.select([finished[0]], [], []); {close}"):
+            with self.subTest(client):
+                self.run_script(OK, END_OF_PIPE % (f"os.fsync(log); {close}", client))
+                self.run_script(VIOLATION, END_OF_PIPE % (f"{close}; os.fsync(log)", client))
+
+    def test_only_the_writing_end_of_a_pipe_replies_at_an_exec(self):
+        # The exec closes the writing end. The reading end is still open when `sync` exits.
+        server = """os.set_inheritable(reply[0], True); os.dup2(finished[1], 9)
+    os.execvp("sh", ["sh", "-c", "sync db/log; echo >&9; exec sleep 60"])"""
+        client = "select.select([finished[0]], [], []); os.close(reply[1])"
+        self.run_script(VIOLATION, END_OF_PIPE % (server, client))
 
     def test_what_the_client_does_not_see_hides_nothing(self):
         for later in ("os.write(out, b'bye')", "os.mkdir('status')", "os.kill(os.getpid(), 0)",
