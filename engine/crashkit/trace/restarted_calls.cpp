@@ -64,10 +64,12 @@ std::function<void()> RestartedCalls::before_call(pid_t thread, uint64_t number,
                                                   std::span<const uint64_t, 6> arguments) {
     bool continues = false;
     if (const auto last = restarts_.find(thread); last != restarts_.end()) {
-        if (last->second.call.number == number)
+        if (last->second.call.number == number) {
             continues = std::exchange(last->second.needs_time_left, false);
-        else
+            ++last->second.starts;
+        } else {
             restarts_.erase(last);
+        }
     }
     const auto argument = timeout_argument_of(number);
     const auto timeout = argument ? argument->read(thread, arguments) : std::nullopt;
@@ -83,7 +85,9 @@ void RestartedCalls::restart(pid_t thread) {
     if (!call) return;
     const auto argument = timeout_argument_of(call->number);
     const auto last = restarts_.extract(thread);
-    if (!argument && last && last.mapped().call.number == call->number) return;
+    const bool was_restarted =
+        last && last.mapped().call.number == call->number && last.mapped().starts <= 1;
+    if (!argument && was_restarted) return;
     restart_call_unless_handled(thread);
     restarts_[thread] = {*call, Clock::now(), argument && argument->read(thread, call->arguments)};
 }

@@ -158,6 +158,34 @@ TWO_READS = """
     }
 """
 
+# Each receive with a timeout gets one ignored signal, and then its byte.
+RECEIVES = """
+    #include <signal.h>
+    #include <sys/socket.h>
+    #include <unistd.h>
+    int main(void) {
+        const struct timeval time = {60, 0};
+        int sockets[2];
+        char byte;
+        socketpair(AF_UNIX, SOCK_STREAM, 0, sockets);
+        setsockopt(sockets[0], SOL_SOCKET, SO_RCVTIMEO, &time, sizeof time);
+        if (fork() == 0) {
+            close(sockets[0]);
+            while (read(sockets[1], &byte, 1) == 1) {
+                usleep(100000);
+                kill(getppid(), SIGCHLD);
+                usleep(100000);
+                write(sockets[1], "x", 1);
+            }
+            return 0;
+        }
+        for (int i = 0; i < 3; ++i) write(sockets[0], "x", 1);
+        for (int i = 0; i < 3; ++i)
+            if (recv(sockets[0], &byte, 1, 0) != 1) return 1;
+        return 0;
+    }
+"""
+
 # A signal for one thread must not end the wait of the main thread, even if the tracer has just
 # restarted another wait for SIGCHLD.
 WORKER_SIGNAL = """
@@ -392,6 +420,11 @@ class Signals(DirectoryRun):
         self.write("paused.c", PAUSED)
         self.shell("cc -w paused.c -o paused")
         self.crash(OK, f"./paused; {COMMIT}", "ls", "--images", "1", "--workload-seconds", "40")
+
+    def test_each_of_several_receives_survives_an_ignored_signal(self):
+        self.write("receives.c", RECEIVES)
+        self.shell("cc -w receives.c -o receives")
+        self.crash(OK, f"./receives; {COMMIT}", "ls", "--images", "1")
 
     def test_a_restarted_wait_does_not_harm_a_later_call(self):
         self.write("reads.c", TWO_READS)
