@@ -54,6 +54,7 @@ class Plugin : public testing::Test {
     }
     void TearDown() override {
         close();
+        options_.sst_file_manager.reset();  // Its thread may still be deleting files.
         fs::remove_all(folder_);
     }
 
