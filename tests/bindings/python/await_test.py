@@ -202,6 +202,8 @@ def test_thousands_of_waiters_hold_no_thread(pool, store):
             await store.lock_async(transaction, b"key")
 
     async def main(node):
+        # In its debug mode, asyncio spends most of the time on a traceback for each task.
+        asyncio.get_running_loop().set_debug(False)
         async with node.begin() as holder:
             await store.lock_async(holder, b"key")
             threads = len(os.listdir("/proc/self/task"))
