@@ -107,9 +107,9 @@ std::optional<uint64_t> call_in_progress(pid_t thread) {
 std::vector<OpenDescriptor> descriptors_of(pid_t thread) {
     const std::unique_ptr<DIR, int (*)(DIR*)> table(
         ::opendir((process_path(thread) + "/fd").c_str()), ::closedir);
-    if (!table) return {};
+    const int directory = table ? ::dirfd(table.get()) : -1;
+    if (directory < 0) return {};
     std::vector<OpenDescriptor> found;
-    const int directory = ::dirfd(table.get());
     while (const dirent* const entry = ::readdir(table.get())) {
         const char* const name = entry->d_name;
         struct stat link = {}, status = {};
