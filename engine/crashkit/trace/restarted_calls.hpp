@@ -44,7 +44,7 @@ class RestartedCalls {
         InterruptedCall call;
         Clock::time_point time;
         bool needs_time_left = false;  // It is a sleep with a timeout, and has not begun again.
-        int starts = 0;  // Of traced calls with its number. The second is a new call.
+        int starts = 0;                // Of traced calls with its number. The second is a new call.
     };
 
     std::map<pid_t, Clock::time_point> deadlines_;  // Of each thread's last sleep.
