@@ -89,6 +89,38 @@ class Habits(OperationsRun):
         self.answer(OK, ["env", "BEFORE=sleep 0.01", "sh", "-c", 'cat | sh shell "$1"', "sh", "db"])
 
 
+class LastOperation(OperationsRun):
+    """No further line shows when it is over."""
+
+    def test_a_shell_is_not_idle_between_two_children(self):
+        self.script()
+        for answer, reader in (("true", ""), ("echo working", ""), ("echo working", "cat |")):
+            with self.subTest(answer=answer, reader=reader):
+                children = f'[ $verb = all ] || {{ {answer}; for _ in $(seq 300); do (:); done; }}'
+                program = ["env", f"BEFORE={children}", "sh", "-c", f'{reader} sh shell "$1"', "sh"]
+                self.answer(OK, [*program, "db"], "--recovery-crashes", "0", operations="add a")
+
+    def test_a_program_that_sleeps_and_cannot_read_is_not_idle(self):
+        for answer in ("true", "echo working"):
+            with self.subTest(answer):
+                sleep = f"[ $verb = all ] || {{ {answer}; sleep 1; }}"
+                self.answer(OK, self.script(BEFORE=sleep), "--recovery-crashes", "0",
+                            operations="add a")
+
+    def test_it_is_over_before_the_exit_although_a_timer_keeps_waking(self):
+        timer = ("import sys, time, threading\n"
+                 "def tick():\n"
+                 "    while True: time.sleep(0.0001)\n"
+                 "threading.Thread(target=tick, daemon=True).start()\n"
+                 "for line in sys.stdin: print(line, end='', flush=True)\n")
+        self.write("timer.py", timer)
+        self.script()
+        program = ["env", "SYNC_NAME=true", 'AT_END=sync "$1"', "sh", "-c",
+                   'python3 -S timer.py | sh shell "$1"', "sh", "db"]
+        self.assertIn("before operation 1 is over",
+                      self.answer(VIOLATION, program, operations="add a"))
+
+
 class Verdicts(OperationsRun):
     def test_an_additional_first_answer_is_no_greeting(self):
         junk = '[ ! -e "$1/new" ] || [ "$verb" != all ] || echo junk'

@@ -1,53 +1,14 @@
 #include "crashkit/command/answers/feeder.hpp"
 
-#include <sys/syscall.h>
-
 #include <algorithm>
-#include <filesystem>
-#include <fstream>
 #include <thread>
 
+#include "crashkit/command/answers/activity.hpp"
 #include "crashkit/command/answers/fed_process.hpp"
 
 namespace cinnabar::crash::command {
 
 namespace {
-
-// In ascending order. That of several threads is the greatest of theirs.
-enum class Activity : uint8_t { awaits_input, sleeps, runs };
-
-// A shell that waits for its child awaits input if that child does.
-Activity activity_of_thread(const std::filesystem::path& thread) {
-    std::string status;  // It begins with "PID (NAME) STATE".
-    std::getline(std::ifstream(thread / "stat"), status);
-    const size_t state = status.rfind(") ");
-    // The parent of a process that has just ended may be about to go on.
-    if (state == status.npos || status[state + 2] == 'Z') return Activity::sleeps;
-    if (status[state + 2] != 'S') return Activity::runs;
-    long call = -1;
-    if (!(std::ifstream(thread / "syscall") >> call)) return Activity::sleeps;
-    const bool awaits_input =
-        call == SYS_read || call == SYS_readv || call == SYS_wait4 || call == SYS_waitid;
-    return awaits_input ? Activity::awaits_input : Activity::sleeps;
-}
-
-// Of the process and its descendants.
-Activity activity_of(pid_t first) {
-    Activity most = Activity::awaits_input;
-    for (std::vector<pid_t> processes{first}; !processes.empty() && most != Activity::runs;) {
-        const std::string threads = "/proc/" + std::to_string(processes.back()) + "/task";
-        processes.pop_back();
-        std::error_code error;
-        for (std::filesystem::directory_iterator at(threads, error), end; !error && at != end;
-             at.increment(error)) {
-            most = std::max(most, activity_of_thread(at->path()));
-            std::ifstream children(at->path() / "children");
-            for (pid_t child = 0; children >> child;) processes.push_back(child);
-        }
-        if (error) most = std::max(most, Activity::sleeps);
-    }
-    return most;
-}
 
 class Feeder {
   public:
@@ -68,18 +29,15 @@ class Feeder {
     // answer gets shorter each time that none comes. After the last operation there is no byte to
     // read, so an answer counts only once the program sleeps.
     void await_end_of_operation(bool is_last) {
-        constexpr int kRunningWeight = 50;  // So much longer is the wait while it computes.
+        constexpr int kWorkingWeight = 50;  // So much longer is the wait while it works.
         if (is_last) patience_ = kPatienceMax;
         for (Duration waited{0}; waited < patience_; std::this_thread::sleep_for(kPause)) {
             const bool has_answered = answers_.size() != answered_bytes_;
             if (has_answered && waited > Duration(0)) patience_ = kPatienceMax;
-            if (has_answered && !is_last) return;
+            if ((has_answered && !is_last) || process_.status()) return;
             const Activity activity = activity_of(process_.id());
-            // One thread may have woken another during the first look.
-            if (activity <= (has_answered ? Activity::sleeps : Activity::awaits_input) &&
-                activity_of(process_.id()) == activity)
-                return;
-            waited += activity == Activity::runs ? kPause / kRunningWeight : kPause;
+            if (activity <= (has_answered ? Activity::sleeps : Activity::awaits_input)) return;
+            waited += activity == Activity::works ? kPause / kWorkingWeight : kPause;
         }
         patience_ = std::max(patience_ * 3 / 4, kPatienceMin);
     }
