@@ -27,7 +27,7 @@ if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
         list(APPEND programs "STORE_SHELL=$<TARGET_FILE:example_store_shell>")
     endif()
     foreach(part advice attributes command continuous environment failing_calls kernel_rules limits
-                 operations.Habits operations.LastOperation operations.Verdicts operations.NoVerdict
+                 operations.Habits operations.Idleness operations.Verdicts operations.NoVerdict
                  operations.RealPrograms operations.OwnStore own_backups own_pools power_failures
                  real_programs replies restarts search servers signals)
         # What follows a dot is a class of that file.

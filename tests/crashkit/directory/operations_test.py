@@ -2,6 +2,7 @@
 import os
 import shutil
 import subprocess
+import sys
 import unittest
 from pathlib import Path
 
@@ -24,6 +25,49 @@ SHELL = """
         ${ANSWER:-echo} ok
     done
     eval "${AT_END:-}"
+"""
+
+# Any operation creates a file, and "all" lists the files. The arguments choose its habits.
+STORE = """
+import os, select, sys, threading, time
+folder, habits = os.open(sys.argv[1], os.O_RDONLY), sys.argv[2:]
+loop, ahead = select.epoll(), []
+loop.register(0, select.EPOLLIN)
+os.set_blocking(0, "polling" not in habits)
+
+def tick():
+    while True:
+        time.sleep(0.001)
+
+def next_byte():
+    if ahead:
+        return ahead.pop()
+    if "epoll" in habits:
+        loop.poll()
+    if "select" in habits:
+        select.select([0], [], [])
+    while True:
+        try:
+            return os.read(0, 1)
+        except BlockingIOError:
+            time.sleep(0.005)
+
+# As in Go's runtime, another thread sleeps in an epoll that lacks the input.
+threading.Thread(target=tick if "timer" in habits else select.epoll().poll, daemon=True).start()
+while line := b"".join(iter(lambda: next_byte().strip(b"\\n"), b"")):
+    if line == b"all":
+        print(sorted(os.listdir(folder)), flush=True)
+        continue
+    if "greedy" in habits and select.select([0], [], [], 0.1)[0]:  # As Java's readers are.
+        ahead.append(os.read(0, 1))
+    if "pauses" in habits:
+        print("working", flush=True)
+        time.sleep(0.2)
+    os.close(os.open(line, os.O_CREAT, dir_fd=folder))
+    if "late" not in habits:
+        os.fsync(folder)
+    print("ok", flush=True)
+os.fsync(folder)
 """
 
 
@@ -89,8 +133,8 @@ class Habits(OperationsRun):
         self.answer(OK, ["env", "BEFORE=sleep 0.01", "sh", "-c", 'cat | sh shell "$1"', "sh", "db"])
 
 
-class LastOperation(OperationsRun):
-    """No further line shows when it is over."""
+class Idleness(OperationsRun):
+    """No read shows the end of the last operation, or of one that was read ahead."""
 
     def test_a_shell_is_not_idle_between_two_children(self):
         self.script()
@@ -100,25 +144,37 @@ class LastOperation(OperationsRun):
                 program = ["env", f"BEFORE={children}", "sh", "-c", f'{reader} sh shell "$1"', "sh"]
                 self.answer(OK, [*program, "db"], "--recovery-crashes", "0", operations="add a")
 
-    def test_a_program_that_sleeps_and_cannot_read_is_not_idle(self):
-        for answer in ("true", "echo working"):
-            with self.subTest(answer):
-                sleep = f"[ $verb = all ] || {{ {answer}; sleep 1; }}"
-                self.answer(OK, self.script(BEFORE=sleep), "--recovery-crashes", "0",
-                            operations="add a")
+    def test_a_shell_is_not_idle_while_its_child_sleeps(self):
+        for work in ("sleep 1", "echo working; sleep 0.2", "echo working; x=$(sleep 0.2)"):
+            with self.subTest(work):
+                self.answer(OK, self.script(BEFORE=f"[ $verb = all ] || {{ {work}; }}"),
+                            "--recovery-crashes", "0", operations="add a")
 
-    def test_it_is_over_before_the_exit_although_a_timer_keeps_waking(self):
-        timer = ("import sys, time, threading\n"
-                 "def tick():\n"
-                 "    while True: time.sleep(0.0001)\n"
-                 "threading.Thread(target=tick, daemon=True).start()\n"
-                 "for line in sys.stdin: print(line, end='', flush=True)\n")
-        self.write("timer.py", timer)
-        self.script()
-        program = ["env", "SYNC_NAME=true", 'AT_END=sync "$1"', "sh", "-c",
-                   'python3 -S timer.py | sh shell "$1"', "sh", "db"]
+    def test_a_program_is_not_idle_until_it_is_back_at_its_input(self):
+        for waiting in ("read", "epoll", "select"):
+            with self.subTest(waiting):
+                self.store(OK, waiting, "pauses")
+
+    def test_a_program_that_reads_ahead_is_not_done_at_its_first_output(self):
+        self.store(OK, "greedy", "pauses", operations="add a\nadd b")
+
+    # The wait for a program that works would exceed the time limit.
+    def test_the_last_is_over_before_the_exit_however_the_program_waits(self):
+        for waiting in ("read", "epoll", "select", "polling"):
+            with self.subTest(waiting):
+                self.assertIn("before operation 1 is over", self.store(VIOLATION, waiting, "late"))
+
+    def test_the_last_is_over_before_the_exit_although_a_timer_keeps_waking(self):
+        self.write("store.py", STORE)
+        program = [sys.executable, "-S", "store.py", "db", "read", "late", "timer"]
         self.assertIn("before operation 1 is over",
                       self.answer(VIOLATION, program, operations="add a"))
+
+    def store(self, code, *habits, operations="add a"):
+        self.write("store.py", STORE)
+        return self.answer(code, [sys.executable, "-S", "store.py", "db", *habits],
+                           "--recovery-crashes", "0", "--workload-seconds", "25",
+                           operations=operations)
 
 
 class Verdicts(OperationsRun):

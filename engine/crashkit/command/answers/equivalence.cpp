@@ -93,7 +93,8 @@ void Equivalence::require_restart() {
     if (idle.starts_with(greeting) || lines_in(greeting) < lines_in(idle)) greeting_ = greeting;
     if (const std::string wrong = verdict_on(answers, script_.operations()); !wrong.empty())
         give_no_verdict("the program fails after a clean exit and a restart: " + wrong +
-                        "; it must keep all its state in the tested path or in its arguments");
+                        "; it must keep all its state in the tested path or in its arguments, and "
+                        "no operation may end it");
 }
 
 // Answers that are the same after the loss of everything would pass every image.

@@ -2,6 +2,7 @@
 
 #include <poll.h>
 #include <sys/ioctl.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 
 #include <csignal>
@@ -54,6 +55,11 @@ FedProcess::~FedProcess() {
     constexpr int kWaitsMax = 1000;
     for (int waits = 0; has_own_group_ && waits < kWaitsMax && ::kill(-id_, 0) == 0; ++waits)
         if (::waitpid(-id_, nullptr, WNOHANG) <= 0) ::usleep(1000);
+}
+
+ino_t FedProcess::input_inode() const {
+    struct stat status = {};
+    return ::fstat(input_.reading.get(), &status) == 0 ? status.st_ino : 0;
 }
 
 size_t FedProcess::write(std::string_view bytes) {

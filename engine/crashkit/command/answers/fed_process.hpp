@@ -34,6 +34,7 @@ class FedProcess {
     ~FedProcess();
 
     pid_t id() const { return id_; }
+    ino_t input_inode() const;
     // It does not wait, and returns how many bytes were taken.
     size_t write(std::string_view bytes);
     bool has_read_all() const;

@@ -12,7 +12,8 @@ namespace {
 
 class Feeder {
   public:
-    Feeder(FedProcess& process, int answers) : process_(process), answers_(answers, "") {}
+    Feeder(FedProcess& process, int answers)
+        : process_(process), watch_(process.id(), process.input_inode()), answers_(answers, "") {}
 
     // Returns false if the program has ended before it has read that.
     bool give(std::string_view bytes) {
@@ -34,8 +35,9 @@ class Feeder {
         for (Duration waited{0}; waited < patience_; std::this_thread::sleep_for(kPause)) {
             const bool has_answered = answers_.size() != answered_bytes_;
             if (has_answered && waited > Duration(0)) patience_ = kPatienceMax;
-            if ((has_answered && !is_last) || process_.status()) return;
-            const Activity activity = activity_of(process_.id());
+            if (process_.status()) return;
+            if (has_answered && !is_last && !watch_.is_away_from_input()) return;
+            const Activity activity = watch_.now();
             if (activity <= (has_answered ? Activity::sleeps : Activity::awaits_input)) return;
             waited += activity == Activity::works ? kPause / kWorkingWeight : kPause;
         }
@@ -47,6 +49,7 @@ class Feeder {
     static constexpr Duration kPause{500}, kPatienceMin{2'000}, kPatienceMax{250'000};
 
     FedProcess& process_;
+    ActivityWatch watch_;
     const os::File answers_;
     uint64_t answered_bytes_ = 0;  // So many were there when the operation began.
     Duration patience_ = kPatienceMax;

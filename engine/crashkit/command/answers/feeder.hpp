@@ -3,7 +3,8 @@
 // was in flight, although the program may answer with any number of lines, and may buffer them.
 //
 // An operation is over when the program has read the first byte of the next line, which it cannot
-// execute yet. A program may also read ahead. So it must have answered, or be idle, as well.
+// execute yet. A program may also read ahead. So it must also be back at its input, and have
+// answered or be idle.
 #pragma once
 
 #include <optional>
