@@ -6,6 +6,7 @@
 #include <list>
 #include <map>
 #include <random>
+#include <utility>
 
 #include "seed.hpp"
 
@@ -26,6 +27,7 @@ struct Server {
     double work = 20;
     bool is_exponential = false;
     int deadline = kPatience;  // If it is later, the callers give up by themselves.
+    bool is_steady = false;    // The arrivals leave no gaps in which the queue could catch up.
 
     double capacity() const { return 1000.0 * static_cast<double>(workers) / work; }
 };
@@ -38,12 +40,17 @@ class Simulation {
     double run(double rate, int seconds) {
         const uint64_t before = commits;
         for (int step = 0; step < 1000 * seconds; ++step) {
-            if (rate > 0) arrive(std::poisson_distribution<int>(rate / 1000)(random_));
+            if (rate > 0) arrive(arrivals_of_step(rate / 1000));
             ++now_;
             give_up();
             if (!is_stalled) serve();
         }
         return static_cast<double>(commits - before) / seconds;
+    }
+    void stall(double rate, int seconds) {
+        is_stalled = true;
+        run(rate, seconds);
+        is_stalled = false;
     }
     void arrive(int count) {
         for (; count > 0; --count) {
@@ -51,8 +58,9 @@ class Simulation {
                 backlog.try_enter(time(), std::chrono::milliseconds(server.deadline));
             refusals += !ticket;
             if (!ticket) continue;
-            const bool barges =
-                !queue_.empty() && std::bernoulli_distribution(server.barging)(random_);
+            // A thread can barge only at the moment of a release.
+            const bool barges = !is_stalled && !queue_.empty() &&
+                                std::bernoulli_distribution(server.barging)(random_);
             queue_.insert(barges ? std::next(queue_.begin()) : queue_.end(),
                           {*ticket, now_, server.calls, work_of_call()});
         }
@@ -71,6 +79,11 @@ class Simulation {
     };
 
     Backlog::Time time() const { return Backlog::Time() + std::chrono::milliseconds(now_); }
+    int arrivals_of_step(double mean) {
+        if (!server.is_steady) return std::poisson_distribution<int>(mean)(random_);
+        const double before = std::exchange(offered_, offered_ + mean);
+        return static_cast<int>(offered_) - static_cast<int>(before);
+    }
     double work_of_call() {
         const double mean = server.work / server.calls;
         return server.is_exponential ? std::exponential_distribution(1 / mean)(random_) : mean;
@@ -112,6 +125,7 @@ class Simulation {
 
     std::mt19937_64 random_{test::seed()};
     int now_ = 3'600'000;
+    double offered_ = 0;
     std::list<Transaction> queue_;
 };
 
@@ -134,14 +148,43 @@ TEST_P(Overload, KeepsMostOfTheCapacityAndEndsWithTheLoad) {
     const double capacity = GetParam().capacity();
     for (const double load : {2, 5}) {
         Simulation simulation(GetParam());
-        // After a sudden jump, threads that share processors may all miss, like a stuck queue.
-        if (GetParam().shares_them) simulation.run(1.5 * capacity, 1);
+        // Threads that share processors may all miss, and a new node knows no capacity.
+        if (GetParam().shares_them) simulation.run(0.3 * capacity, 1);
         simulation.run(load * capacity, 10);
         EXPECT_GE(simulation.run(load * capacity, 60), 0.8 * capacity) << load;
         simulation.run(0.3 * capacity, 10);
         const uint64_t refusals = simulation.refusals;
         simulation.run(0.3 * capacity, 10);
         EXPECT_EQ(simulation.refusals, refusals) << load;
+    }
+}
+
+// No transaction finishes late, because the queue is too long from the start.
+TEST_P(Overload, IsRecognisedIfItBeginsDuringAPause) {
+    const double capacity = GetParam().capacity();
+    for (const bool is_steady : {false, true})
+        for (const double load : {2, 5, 20}) {
+            // Most commits would overtake the queue, which is then not limited.
+            if (load * GetParam().barging > 0.25) continue;
+            Simulation simulation(GetParam());
+            simulation.server.is_steady = is_steady;
+            simulation.run(0.3 * capacity, 10);
+            simulation.stall(load * capacity, 2);
+            // Even after the refusals have begun, a mutex works off the dead calls before them.
+            simulation.run(load * capacity, 20 + static_cast<int>(5 * load));
+            EXPECT_GE(simulation.run(load * capacity, 30), 0.7 * capacity)
+                << load << (is_steady ? ", steady" : ", random");
+        }
+}
+
+TEST_P(Overload, AQueueThatIsStuckIsNoOverload) {
+    const double capacity = GetParam().capacity();
+    for (const double load : {0.2, 0.6}) {
+        Simulation simulation(GetParam());
+        simulation.run(0.8 * load * capacity, 30);
+        simulation.run(0, 5);
+        simulation.stall(load * capacity, 60);
+        EXPECT_EQ(simulation.refusals, 0U) << load;
     }
 }
 
@@ -163,6 +206,52 @@ TEST(Backlog, FollowsACapacityThatFalls) {
     simulation.server.work = 200;
     simulation.run(100, 5);
     EXPECT_GE(simulation.run(100, 30), 0.7 * simulation.server.capacity());
+}
+
+// The capacity is unknown, or the load is hardly above it.
+TEST(Backlog, DeadCallsThatFallFurtherBehindAreAnOverload) {
+    for (const auto& [load, seconds_before] : {std::pair(3.0, 0), std::pair(1.2, 10)}) {
+        Simulation simulation({.finishes_dead_calls = true, .is_steady = true});
+        const double capacity = simulation.server.capacity();
+        simulation.run(0.3 * capacity, seconds_before);
+        simulation.stall(load * capacity, 2);
+        simulation.run(load * capacity, 40);
+        EXPECT_GE(simulation.run(load * capacity, 30), 0.8 * capacity) << load;
+    }
+}
+
+TEST(Backlog, AQueueThatIsStuckFromTheStartIsNoOverload) {
+    Simulation simulation({});
+    simulation.stall(500, 30);
+    EXPECT_GT(simulation.misses, 10'000U);
+    EXPECT_EQ(simulation.refusals, 0U);
+}
+
+// There is no queue. A service behind the handler fails, and most calls wait for it in vain.
+TEST(Backlog, AnOutageBehindTheHandlerIsNoOverload) {
+    using std::chrono::milliseconds;
+    constexpr int kStay = 100, kOutageBegins = 10'000, kPauseBegins = 40'000, kPause = 10'000;
+    // The handler stops at the deadline, or at a later timeout of its own.
+    for (const int failing_stay : {kPatience, 5 * kPatience}) {
+        Backlog backlog;
+        std::multimap<int, std::pair<Backlog::Ticket, bool>> ends;
+        for (int step = 0; step < 60'000; ++step) {
+            if (step == kPauseBegins) step += kPause;
+            const Backlog::Time now = Backlog::Time() + std::chrono::hours(1) + milliseconds(step);
+            for (; !ends.empty() && ends.begin()->first <= step; ends.erase(ends.begin())) {
+                const auto& [ticket, fails] = ends.begin()->second;
+                if (fails || now - ticket.arrived >= milliseconds(kPatience))
+                    backlog.miss(ticket, ticket.arrived + milliseconds(kPatience), now);
+                else
+                    backlog.finish(ticket, now);
+            }
+            if (step % 5 != 0) continue;
+            const auto ticket = backlog.try_enter(now, milliseconds(kPatience));
+            ASSERT_TRUE(ticket) << failing_stay << " ms, step " << step;
+            const bool fails = step >= kOutageBegins && step % 50 != 0;
+            ends.emplace(step + (fails ? failing_stay : kStay), std::pair(*ticket, fails));
+        }
+    }
 }
 
 TEST(Backlog, AQueueThatIsStuckIsNoOverload) {

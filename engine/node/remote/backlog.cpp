@@ -14,6 +14,8 @@ constexpr uint64_t kExcessOfOverload = 8, kExcessOfRelapse = 4;
 constexpr uint32_t kStreakThatOvertakes = 8;
 // These two are shares of the time that callers wait. The second is added in each such time.
 constexpr double kFirstShare = 0.5, kGrowthOfShare = 0.04;
+// The surplus work must be so many times the time that callers wait.
+constexpr int kSurplusOfOverload = 2;
 // An observation is recent for so many times the wait that it concerns.
 constexpr int kRecent = 4;
 
@@ -66,7 +68,11 @@ void Backlog::finish(const Ticket& ticket, Time now) {
     streak_ = {streak_.length + 1, std::min(streak_.first_number, ticket.number)};
     if (streak_.length == kStreakThatOvertakes)
         overtake_up_to(std::exchange(streak_, {}).first_number);
-    rate_ = rate_of(finished_ - ticket.finished_before, stay);
+    const uint64_t finished_meanwhile = finished_ - ticket.finished_before;
+    rate_ = rate_of(finished_meanwhile, stay);
+    // The few that finish among misses would understate the capacity.
+    if (evidence_.misses == 0)
+        capacity_.add(finished_meanwhile, stay, now, kRecent * ticket.time_left);
     if (stay >= slowest_ || now - slowest_at_ > kRecent * slowest_) {
         // A queue that was stuck has begun to move, and its earlier misses say nothing about that.
         if (!overload_ && evidence_.misses > 0 && !is_moving(now) &&
@@ -86,6 +92,7 @@ void Backlog::miss(const Ticket& ticket, Time given_up, Time now) {
     if (!has_waited_long(ticket, waited, now)) return;
     if (overload_ && now >= overload_->until) overload_.reset();
     note_evidence(ticket, waited, now);
+    evidence_.surplus.add_miss(given_up, now, evidence_.mean_wait(), capacity_);
     if (!overload_) return consider_overload(now);
     overload_->patience = std::max(overload_->patience, waited);
     if (evidence_.excess < kExcessOfRelapse) return;
@@ -132,7 +139,12 @@ void Backlog::consider_overload(Time now) {
     const Duration wait = evidence_.mean_wait();
     const bool has_lasted = std::min(evidence_.excess, evidence_.misses) >= kExcessOfOverload &&
                             now - evidence_.since >= wait / 2;
-    if (!has_lasted || !is_moving(now)) return;
+    if (!has_lasted) return;
+    if (!is_moving(now)) {
+        if (!evidence_.surplus.exceeds(kSurplusOfOverload * wait)) return;
+        // No finished transaction has measured this queue. The next one corrects the rate.
+        rate_ = rate_of(1, wait);
+    }
     const Duration patience = std::max(wait, slowest_);
     overload_ = {.patience = patience,
                  .began = now,

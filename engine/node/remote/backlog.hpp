@@ -15,7 +15,8 @@
 //
 // Nothing is refused before all of these have been observed:
 //   1. More than three in four transactions have been misses, for some time.
-//   2. A transaction has recently finished about as late. So the queue moves, and is not stuck.
+//   2. The queue is not merely stuck. Either a transaction has recently finished about as late, or
+//      the misses bring more work than the node can do (surplus_work.hpp).
 // From then on, the queue may be as long as it can be worked off within a share of the time that
 // callers wait (Little's law). That share grows until a *relapse* into such misses, so a node that
 // meets its deadlines stops refusing, whatever this class has measured.
@@ -27,6 +28,8 @@
 #include <cstdint>
 #include <optional>
 #include <set>
+
+#include "node/remote/surplus_work.hpp"
 
 namespace cinnabar::node {
 
@@ -76,6 +79,7 @@ class Backlog {
         uint64_t misses = 0;
         Duration waited{};  // by all of them
         Time since = {}, latest = {};
+        SurplusWork surplus = {};
 
         Duration mean_wait() const { return waited / static_cast<double>(misses); }
     };
@@ -96,6 +100,7 @@ class Backlog {
     std::set<uint64_t> left_;  // These later ones have left it.
     Streak streak_;
     double rate_ = 0;  // Finished passes a second, during the latest one's stay.
+    ShownCapacity capacity_;
 
     Evidence evidence_;
     Duration quickest_ = Duration::max() / 2;  // The shortest stay of a finished transaction.

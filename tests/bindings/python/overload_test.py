@@ -17,15 +17,19 @@ class Keys(cnb.LoggedState):
     def save(self): return []
 
 
+def pause_of(request):
+    return float(request.payload)
+
+
 @contextlib.asynccontextmanager
 async def nodes(pool, kind):
     async def on_hot_key(request):
         await keys.write_async(request, "hot", [b""])
-        await asyncio.sleep(WORK)
+        await asyncio.sleep(WORK + pause_of(request))
 
     def under_mutex(request):
         with mutex:
-            time.sleep(WORK)
+            time.sleep(WORK + pause_of(request))
 
     keys, mutex = Keys("keys"), threading.Lock()
     async with (cnb.RpcNode(pool, [keys], plain_text=True) as server,
@@ -37,18 +41,19 @@ async def nodes(pool, kind):
         yield server, client
 
 
-async def transact(client, name="work", deadline=60, timeout=None):
+async def transact(client, name="work", deadline=60, timeout=None, pause=0):
     """Returns the error, or None after a commit."""
     try:
         async with client.begin(deadline) as transaction:
-            await client.call_async(transaction, SERVER, name, timeout=timeout)
+            await client.call_async(transaction, SERVER, name, b"%f" % pause, timeout=timeout)
     except cnb.Error as error:
         return error
 
 
+@pytest.mark.parametrize("pause", [0, 2 * PATIENCE])
 @pytest.mark.parametrize("kind, limit", [("hot_key", "deadline"), ("hot_key", "timeout"),
                                          ("mutex", "deadline")])
-def test_it_refuses_new_transactions_and_goes_on_committing(pool, kind, limit):
+def test_it_refuses_new_transactions_and_goes_on_committing(pool, kind, limit, pause):
     async def offer(client):
         error = await transact(client, **{limit: PATIENCE})
         if error is not None and "overloaded with calls of 'work'" in str(error):
@@ -58,6 +63,9 @@ def test_it_refuses_new_transactions_and_goes_on_committing(pool, kind, limit):
 
     async def main():
         async with nodes(pool, kind) as (server, client), asyncio.TaskGroup() as group:
+            assert await transact(client) is None
+            # The queue then grows too long before any transaction has finished late.
+            group.create_task(transact(client, deadline=PATIENCE, pause=pause))
             until = time.monotonic() + 30
             while len(commits) < 2 * PATIENCE / WORK and time.monotonic() < until:
                 group.create_task(offer(client))
