@@ -5,6 +5,7 @@
 
 #include <list>
 #include <map>
+#include <queue>
 #include <random>
 #include <utility>
 
@@ -218,6 +219,35 @@ TEST(Backlog, DeadCallsThatFallFurtherBehindAreAnOverload) {
         simulation.run(load * capacity, 40);
         EXPECT_GE(simulation.run(load * capacity, 30), 0.8 * capacity) << load;
     }
+}
+
+TEST(Backlog, AHandlerThatHangsDoesNotKeepANewNodeClosed) {
+    Simulation simulation({.finishes_dead_calls = true});
+    ASSERT_TRUE(simulation.backlog.try_enter({}, std::chrono::hours(2)));
+    simulation.stall(150, 2);
+    simulation.run(150, 40);
+    EXPECT_GE(simulation.run(150, 30), 0.8 * simulation.server.capacity());
+}
+
+// A node that was stopped reads many calls, and their aborts right after them. Those fill its limit
+// of handlers. From then on calls enter only as fast as others leave, and are all equally late.
+TEST(Backlog, DeadCallsThatFillAllHandlersAreAnOverload) {
+    constexpr std::chrono::milliseconds kWork{20}, kDeadline{kPatience};
+    constexpr size_t kHandlers = 768;
+    Backlog backlog;
+    Backlog::Time now = Backlog::Time() + std::chrono::hours(1);
+    backlog.finish(backlog.try_enter(now - kWork, kDeadline).value(), now);
+    std::queue<std::pair<Backlog::Ticket, Backlog::Time>> calls;
+    while (calls.size() < kHandlers) calls.emplace(backlog.try_enter(now, kDeadline).value(), now);
+    for (size_t served = 0; served < 2 * kHandlers; ++served) {
+        now += kWork;
+        backlog.miss(calls.front().first, calls.front().second, now);
+        calls.pop();
+        const auto ticket = backlog.try_enter(now, kDeadline);
+        if (!ticket) return;
+        calls.emplace(*ticket, now + kDeadline);
+    }
+    FAIL() << "nothing was refused";
 }
 
 TEST(Backlog, AQueueThatIsStuckFromTheStartIsNoOverload) {

@@ -16,6 +16,9 @@ constexpr uint32_t kStreakThatOvertakes = 8;
 constexpr double kFirstShare = 0.5, kGrowthOfShare = 0.04;
 // The surplus work must be so many times the time that callers wait.
 constexpr int kSurplusOfOverload = 2;
+// A node that serves its transactions in parallel has shown no more capacity than its load. That
+// load may grow by this factor while the queue is stuck.
+constexpr double kHeadroom = 1.5;
 // An observation is recent for so many times the wait that it concerns.
 constexpr int kRecent = 4;
 
@@ -89,10 +92,10 @@ void Backlog::miss(const Ticket& ticket, Time given_up, Time now) {
     if (ticket.number <= overtaken_) return;
     withdraw(ticket);
     const Duration waited = given_up - ticket.arrived;
+    observe_work(waited, given_up, now);
     if (!has_waited_long(ticket, waited, now)) return;
     if (overload_ && now >= overload_->until) overload_.reset();
-    note_evidence(ticket, waited, now);
-    evidence_.surplus.add_miss(given_up, now, evidence_.mean_wait(), capacity_);
+    note_evidence(ticket, given_up, now);
     if (!overload_) return consider_overload(now);
     overload_->patience = std::max(overload_->patience, waited);
     if (evidence_.excess < kExcessOfRelapse) return;
@@ -119,7 +122,16 @@ void Backlog::withdraw(const Ticket& ticket) {
         left_.insert(ticket.number);
 }
 
-void Backlog::note_evidence(const Ticket& ticket, Duration waited, Time now) {
+// The time since the last miss was this handler's work, unless it is so long that it was a pause.
+// A call that was cancelled at once counts too, since its handler can hold up the queue as well.
+void Backlog::observe_work(Duration waited, Time given_up, Time now) {
+    const Duration work = now - std::exchange(last_miss_at_, now);
+    const Duration work_max = std::max(waited, capacity_.time_per_transaction());
+    observed_surplus_.add(std::min(work, work_max), given_up);
+}
+
+void Backlog::note_evidence(const Ticket& ticket, Time given_up, Time now) {
+    const Duration waited = given_up - ticket.arrived;
     if (evidence_.misses == 0 ||
         now - evidence_.latest > kRecent * std::max(waited, evidence_.mean_wait()))
         evidence_ = {.since = now};
@@ -127,6 +139,7 @@ void Backlog::note_evidence(const Ticket& ticket, Duration waited, Time now) {
     evidence_.excess += 1 + kMissesForEachFinish * (ticket.pass - 1);
     ++evidence_.misses;
     evidence_.waited += waited;
+    evidence_.estimated_surplus.add(capacity_.time_per_transaction() / kHeadroom, given_up);
 }
 
 bool Backlog::is_moving(Time now) const {
@@ -141,9 +154,11 @@ void Backlog::consider_overload(Time now) {
                             now - evidence_.since >= wait / 2;
     if (!has_lasted) return;
     if (!is_moving(now)) {
-        if (!evidence_.surplus.exceeds(kSurplusOfOverload * wait)) return;
-        // No finished transaction has measured this queue. The next one corrects the rate.
-        rate_ = rate_of(1, wait);
+        const Duration surplus =
+            std::max(observed_surplus_.amount(), evidence_.estimated_surplus.amount());
+        if (surplus <= kSurplusOfOverload * wait) return;
+        // With a rate of 0, one handler that hangs would keep every transaction out.
+        rate_ = std::max(rate_, rate_of(1, wait));
     }
     const Duration patience = std::max(wait, slowest_);
     overload_ = {.patience = patience,

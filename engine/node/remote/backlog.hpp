@@ -79,7 +79,8 @@ class Backlog {
         uint64_t misses = 0;
         Duration waited{};  // by all of them
         Time since = {}, latest = {};
-        SurplusWork surplus = {};
+        // Handlers that stop at the deadline hide their work, so it follows from the capacity.
+        SurplusWork estimated_surplus = {};
 
         Duration mean_wait() const { return waited / static_cast<double>(misses); }
     };
@@ -90,7 +91,8 @@ class Backlog {
     };
 
     bool has_waited_long(const Ticket& ticket, Duration waited, Time now) const;
-    void note_evidence(const Ticket& ticket, Duration waited, Time now);
+    void observe_work(Duration waited, Time given_up, Time now);
+    void note_evidence(const Ticket& ticket, Time given_up, Time now);
     bool is_moving(Time now) const;
     void consider_overload(Time now);
     void overtake_up_to(uint64_t number);
@@ -103,6 +105,9 @@ class Backlog {
     ShownCapacity capacity_;
 
     Evidence evidence_;
+    // Handlers that still work for a miss, as under a mutex, return later and later.
+    SurplusWork observed_surplus_;
+    Time last_miss_at_;
     Duration quickest_ = Duration::max() / 2;  // The shortest stay of a finished transaction.
     Duration slowest_{};                       // The longest recent stay of a finished transaction.
     Time slowest_at_;

@@ -9,7 +9,6 @@
 
 #include <chrono>
 #include <cstdint>
-#include <optional>
 
 namespace cinnabar::node {
 
@@ -36,20 +35,13 @@ class SurplusWork {
     using Time = ShownCapacity::Time;
     using Duration = ShownCapacity::Duration;
 
-    // The handler of a miss has returned. `wait` is the time that callers wait.
-    void add_miss(Time given_up, Time now, Duration wait, const ShownCapacity& capacity);
-    bool exceeds(Duration work) const { return observed_ > work || estimated_ > work; }
+    // Adds the work of a miss, and removes the time since the previous one was given up.
+    void add(Duration work, Time given_up);
+    Duration amount() const { return amount_; }
 
   private:
-    struct Latest {
-        Time given_up, returned;
-    };
-
-    std::optional<Latest> latest_;
-    // Handlers that still work for a miss, as under a mutex, return later and later.
-    Duration observed_{};
-    // Those that stop at the deadline show no such delay, so their work follows from the capacity.
-    Duration estimated_{};
+    Duration amount_{};
+    Time latest_;
 };
 
 }  // namespace cinnabar::node
