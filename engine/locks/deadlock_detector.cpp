@@ -136,7 +136,9 @@ void DeadlockDetector::on_verdict(LockQueue::Waiter& waiter) {
     wait_times_.add(executor_.now() - found->second.since);
     waiting_.erase(found);
     has_waiters_ = !waiting_.empty();
-    if (searches_ && waiter.handler == nullptr) host_.note_conflict(waiter.age.tid);
+    if (!searches_ || waiter.handler != nullptr) return;
+    host_.note_conflict(waiter.age.tid);
+    host_.note_end_of_wait(waiter.age.tid, waiter.verdict && waiter.verdict->has_value());
 }
 
 std::vector<EdgeChaser::Request> DeadlockDetector::requests_of(const Tid& tid) {

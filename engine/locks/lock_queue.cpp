@@ -106,8 +106,8 @@ void LockQueue::dismiss(Waiter& waiter, Result<void> verdict) {
     while (entry->second != &waiter) ++entry;
     graph_.waiters.erase(entry);
     if (--waiting_ == 0) graph_.tables.erase(this);
-    if (waiter.observer != nullptr) waiter.observer->on_verdict(waiter);
     waiter.verdict = std::move(verdict);
+    if (waiter.observer != nullptr) waiter.observer->on_verdict(waiter);
     waiter.wake();
 }
 

@@ -114,6 +114,7 @@ class Cluster {
         void note_conflict(const Tid& tid) override {
             if (branches.contains(tid)) branches.at(tid).has_conflicts = true;
         }
+        void note_end_of_wait(const Tid&, bool) override {}
         OccupiedThreads threads_of(const Tid&) override { return {}; }
         std::chrono::milliseconds idle_time_of(const Tid&) override { return {}; }
         bool send_probe(NodeId to, const LockProbe& probe) override {

@@ -28,6 +28,7 @@ struct Server {
     double work = 20;
     bool is_exponential = false;
     int deadline = kPatience;  // If it is later, the callers give up by themselves.
+    bool is_lock = false;      // The node sees which transactions have passed the queue.
     bool is_steady = false;    // The arrivals leave no gaps in which the queue could catch up.
 
     double capacity() const { return 1000.0 * static_cast<double>(workers) / work; }
@@ -112,6 +113,7 @@ class Simulation {
         auto next = queue_.begin();
         for (size_t count = 0; count < served; ++count) {
             const auto one = next++;
+            one->ticket.has_passed_lock_queue = server.is_lock && now_ > one->arrived + 1;
             if ((one->work_left -= work) > 1e-9) continue;
             if (--one->calls_left > 0 && !is_dead(*one)) {
                 if (server.forgets) enter_again(*one);
@@ -133,7 +135,8 @@ class Simulation {
 class Overload : public testing::TestWithParam<Server> {};
 INSTANTIATE_TEST_SUITE_P(
     Node, Overload,
-    testing::Values(Server{.name = "lock"}, Server{.name = "tight", .work = 100},
+    testing::Values(Server{.name = "semaphore"}, Server{.name = "lock", .is_lock = true},
+                    Server{.name = "tight", .work = 100},
                     Server{.name = "varying", .is_exponential = true},
                     Server{.name = "mutex", .finishes_dead_calls = true},
                     Server{.name = "three_calls", .calls = 3, .work = 21},
@@ -149,8 +152,8 @@ TEST_P(Overload, KeepsMostOfTheCapacityAndEndsWithTheLoad) {
     const double capacity = GetParam().capacity();
     for (const double load : {2, 5}) {
         Simulation simulation(GetParam());
-        // Threads that share processors may all miss, and a new node knows no capacity.
-        if (GetParam().shares_them) simulation.run(0.3 * capacity, 1);
+        // After a sudden jump, threads that share processors may all miss, like a stuck queue.
+        if (GetParam().shares_them) simulation.run(1.5 * capacity, 1);
         simulation.run(load * capacity, 10);
         EXPECT_GE(simulation.run(load * capacity, 60), 0.8 * capacity) << load;
         simulation.run(0.3 * capacity, 10);
@@ -160,33 +163,14 @@ TEST_P(Overload, KeepsMostOfTheCapacityAndEndsWithTheLoad) {
     }
 }
 
-// No transaction finishes late, because the queue is too long from the start.
-TEST_P(Overload, IsRecognisedIfItBeginsDuringAPause) {
+// Retries multiply the load while nothing finishes.
+TEST_P(Overload, AQueueThatIsStuckIsNoOverloadAtAnyLoad) {
     const double capacity = GetParam().capacity();
-    for (const bool is_steady : {false, true})
-        for (const double load : {2, 5, 20}) {
-            // Most commits would overtake the queue, which is then not limited.
-            if (load * GetParam().barging > 0.25) continue;
-            Simulation simulation(GetParam());
-            simulation.server.is_steady = is_steady;
-            simulation.run(0.3 * capacity, 10);
-            simulation.stall(load * capacity, 2);
-            // Even after the refusals have begun, a mutex works off the dead calls before them.
-            simulation.run(load * capacity, 20 + static_cast<int>(5 * load));
-            EXPECT_GE(simulation.run(load * capacity, 30), 0.7 * capacity)
-                << load << (is_steady ? ", steady" : ", random");
-        }
-}
-
-TEST_P(Overload, AQueueThatIsStuckIsNoOverload) {
-    const double capacity = GetParam().capacity();
-    for (const double load : {0.2, 0.6}) {
-        Simulation simulation(GetParam());
-        simulation.run(0.8 * load * capacity, 30);
-        simulation.run(0, 5);
-        simulation.stall(load * capacity, 60);
-        EXPECT_EQ(simulation.refusals, 0U) << load;
-    }
+    Simulation simulation(GetParam());
+    simulation.run(0.2 * capacity, 30);
+    simulation.stall(0.2 * capacity, 10);
+    simulation.stall(5 * capacity, 10);
+    EXPECT_EQ(simulation.refusals, 0U);
 }
 
 TEST_P(Overload, NothingIsRefusedWhileDeadlinesAreMet) {
@@ -207,6 +191,35 @@ TEST(Backlog, FollowsACapacityThatFalls) {
     simulation.server.work = 200;
     simulation.run(100, 5);
     EXPECT_GE(simulation.run(100, 30), 0.7 * simulation.server.capacity());
+}
+
+// No transaction finishes late, because the queue is too long from the start.
+TEST(Backlog, AnOverloadThatBeginsDuringAPauseIsRecognised) {
+    for (const Server& server :
+         {Server{.name = "lock", .is_lock = true, .is_steady = true},
+          Server{.name = "tight lock", .work = 100, .is_lock = true, .is_steady = true},
+          Server{.name = "timeouts", .deadline = 60'000, .is_lock = true, .is_steady = true},
+          Server{.name = "random arrivals at a lock", .is_lock = true},
+          Server{.name = "mutex", .finishes_dead_calls = true}})
+        for (const int load : {2, 5, 20}) {
+            Simulation simulation(server);
+            const double capacity = server.capacity();
+            simulation.run(0.3 * capacity, 10);
+            simulation.stall(load * capacity, 2);
+            // Even after the refusals have begun, a mutex works off the dead calls before them.
+            simulation.run(load * capacity, 10 + 6 * load);
+            EXPECT_GE(simulation.run(load * capacity, 30), 0.7 * capacity)
+                << server.name << ", " << load;
+        }
+}
+
+TEST(Backlog, HoldersOfALockThatWaitForAFailedServiceAreNoOverload) {
+    Simulation simulation({.is_lock = true, .is_steady = true});
+    simulation.run(30, 10);
+    simulation.server.work = 60'000;
+    simulation.run(30, 30);
+    EXPECT_GT(simulation.misses, 800U);
+    EXPECT_EQ(simulation.refusals, 0U);
 }
 
 // The capacity is unknown, or the load is hardly above it.
@@ -257,31 +270,67 @@ TEST(Backlog, AQueueThatIsStuckFromTheStartIsNoOverload) {
     EXPECT_EQ(simulation.refusals, 0U);
 }
 
-// There is no queue. A service behind the handler fails, and most calls wait for it in vain.
-TEST(Backlog, AnOutageBehindTheHandlerIsNoOverload) {
-    using std::chrono::milliseconds;
-    constexpr int kStay = 100, kOutageBegins = 10'000, kPauseBegins = 40'000, kPause = 10'000;
-    // The handler stops at the deadline, or at a later timeout of its own.
-    for (const int failing_stay : {kPatience, 5 * kPatience}) {
-        Backlog backlog;
-        std::multimap<int, std::pair<Backlog::Ticket, bool>> ends;
-        for (int step = 0; step < 60'000; ++step) {
-            if (step == kPauseBegins) step += kPause;
-            const Backlog::Time now = Backlog::Time() + std::chrono::hours(1) + milliseconds(step);
-            for (; !ends.empty() && ends.begin()->first <= step; ends.erase(ends.begin())) {
-                const auto& [ticket, fails] = ends.begin()->second;
-                if (fails || now - ticket.arrived >= milliseconds(kPatience))
-                    backlog.miss(ticket, ticket.arrived + milliseconds(kPatience), now);
-                else
-                    backlog.finish(ticket, now);
-            }
-            if (step % 5 != 0) continue;
-            const auto ticket = backlog.try_enter(now, milliseconds(kPatience));
-            ASSERT_TRUE(ticket) << failing_stay << " ms, step " << step;
-            const bool fails = step >= kOutageBegins && step % 50 != 0;
-            ends.emplace(step + (fails ? failing_stay : kStay), std::pair(*ticket, fails));
+// Calls that end at given times, whatever else is in the node.
+class ParallelServer {
+  public:
+    // Advances by a millisecond. A paused node ends nothing.
+    void step(bool is_paused = false) {
+        now_ += std::chrono::milliseconds(1);
+        for (; !is_paused && !ends_.empty() && ends_.begin()->first <= now_;
+             ends_.erase(ends_.begin())) {
+            const Backlog::Ticket& ticket = ends_.begin()->second;
+            if (now_ >= ticket.arrived + kDeadline)
+                backlog_.miss(ticket, ticket.arrived + kDeadline, now_);
+            else
+                backlog_.finish(ticket, now_);
         }
     }
+    bool try_enter(int stay, bool has_passed_lock_queue = false) {
+        auto ticket = backlog_.try_enter(now_, kDeadline);
+        if (!ticket) return false;
+        ticket->has_passed_lock_queue = has_passed_lock_queue;
+        ends_.emplace(now_ + std::chrono::milliseconds(stay), *ticket);
+        return true;
+    }
+
+  private:
+    static constexpr std::chrono::milliseconds kDeadline{kPatience};
+
+    Backlog backlog_;
+    Backlog::Time now_ = Backlog::Time() + std::chrono::hours(1);
+    std::multimap<Backlog::Time, Backlog::Ticket> ends_;
+};
+
+// One of two shards behind the handler fails, and its calls are retried ten times. Some calls of
+// the other shard are slow, and the process has pauses.
+TEST(Backlog, AnOutageBehindTheHandlerIsNoOverload) {
+    // The handler stops at the deadline, or at a later timeout of its own.
+    for (const int failing_stay : {kPatience, 5 * kPatience})
+        for (const bool holds_lock : {false, true}) {
+            ParallelServer server;
+            for (int now = 0; now < 60'000; ++now) {
+                const bool is_paused = now % 7000 >= 6400 || (now >= 40'000 && now < 50'000);
+                server.step(is_paused);
+                if (is_paused || now % 5 != 0) continue;
+                const bool is_healthy = now % 50 == 0;
+                if (!is_healthy && now < 5000) continue;
+                const int healthy_stay = now % 3000 == 0 ? 900 : 200;
+                ASSERT_TRUE(is_healthy ? server.try_enter(healthy_stay)
+                                       : server.try_enter(failing_stay, holds_lock))
+                    << failing_stay << " ms, at " << now;
+            }
+        }
+}
+
+TEST(Backlog, QuickTransactionsOnOtherKeysDoNotHideAHotKey) {
+    ParallelServer server;
+    for (int now = 0; now < 5000; ++now) {
+        server.step();
+        // The hot key serves 50 a second of the 250 that arrive.
+        if (now % 4 == 0 && !server.try_enter(std::min(20 + 4 * now, kPatience), true)) return;
+        if (now % 40 == 0 && !server.try_enter(1)) return;
+    }
+    FAIL() << "nothing was refused";
 }
 
 TEST(Backlog, AQueueThatIsStuckIsNoOverload) {

@@ -14,11 +14,10 @@ constexpr uint64_t kExcessOfOverload = 8, kExcessOfRelapse = 4;
 constexpr uint32_t kStreakThatOvertakes = 8;
 // These two are shares of the time that callers wait. The second is added in each such time.
 constexpr double kFirstShare = 0.5, kGrowthOfShare = 0.04;
-// The surplus work must be so many times the time that callers wait.
-constexpr int kSurplusOfOverload = 2;
-// A node that serves its transactions in parallel has shown no more capacity than its load. That
-// load may grow by this factor while the queue is stuck.
-constexpr double kHeadroom = 1.5;
+// The growth of the overrun that shows an overload, as a multiple of the time that callers wait.
+constexpr double kOverrunOfOverload = 1.5;
+// This multiple of the measured rate leaves room for the error of that measurement.
+constexpr double kLoadThatSwamps = 1.5;
 // An observation is recent for so many times the wait that it concerns.
 constexpr int kRecent = 4;
 
@@ -71,16 +70,9 @@ void Backlog::finish(const Ticket& ticket, Time now) {
     streak_ = {streak_.length + 1, std::min(streak_.first_number, ticket.number)};
     if (streak_.length == kStreakThatOvertakes)
         overtake_up_to(std::exchange(streak_, {}).first_number);
-    const uint64_t finished_meanwhile = finished_ - ticket.finished_before;
-    rate_ = rate_of(finished_meanwhile, stay);
-    // The few that finish among misses would understate the capacity.
-    if (evidence_.misses == 0)
-        capacity_.add(finished_meanwhile, stay, now, kRecent * ticket.time_left);
+    rate_ = rate_of(finished_ - ticket.finished_before, stay);
+    note_progress(ticket, stay, now);
     if (stay >= slowest_ || now - slowest_at_ > kRecent * slowest_) {
-        // A queue that was stuck has begun to move, and its earlier misses say nothing about that.
-        if (!overload_ && evidence_.misses > 0 && !is_moving(now) &&
-            stay >= evidence_.mean_wait() / 2)
-            evidence_ = {};
         slowest_ = stay;
         slowest_at_ = now;
     }
@@ -92,10 +84,12 @@ void Backlog::miss(const Ticket& ticket, Time given_up, Time now) {
     if (ticket.number <= overtaken_) return;
     withdraw(ticket);
     const Duration waited = given_up - ticket.arrived;
-    observe_work(waited, given_up, now);
+    // A call that was cancelled at once counts here too, since its handler can hold up the queue.
+    overrun_.add(given_up, now, finished_ > 0 ? std::max(waited, quickest_) : waited);
     if (!has_waited_long(ticket, waited, now)) return;
+    if (has_left_swamped_lock(ticket, waited)) note_progress(ticket, waited, now);
     if (overload_ && now >= overload_->until) overload_.reset();
-    note_evidence(ticket, given_up, now);
+    note_evidence(ticket, waited, now);
     if (!overload_) return consider_overload(now);
     overload_->patience = std::max(overload_->patience, waited);
     if (evidence_.excess < kExcessOfRelapse) return;
@@ -122,16 +116,7 @@ void Backlog::withdraw(const Ticket& ticket) {
         left_.insert(ticket.number);
 }
 
-// The time since the last miss was this handler's work, unless it is so long that it was a pause.
-// A call that was cancelled at once counts too, since its handler can hold up the queue as well.
-void Backlog::observe_work(Duration waited, Time given_up, Time now) {
-    const Duration work = now - std::exchange(last_miss_at_, now);
-    const Duration work_max = std::max(waited, capacity_.time_per_transaction());
-    observed_surplus_.add(std::min(work, work_max), given_up);
-}
-
-void Backlog::note_evidence(const Ticket& ticket, Time given_up, Time now) {
-    const Duration waited = given_up - ticket.arrived;
+void Backlog::note_evidence(const Ticket& ticket, Duration waited, Time now) {
     if (evidence_.misses == 0 ||
         now - evidence_.latest > kRecent * std::max(waited, evidence_.mean_wait()))
         evidence_ = {.since = now};
@@ -139,12 +124,30 @@ void Backlog::note_evidence(const Ticket& ticket, Time given_up, Time now) {
     evidence_.excess += 1 + kMissesForEachFinish * (ticket.pass - 1);
     ++evidence_.misses;
     evidence_.waited += waited;
-    evidence_.estimated_surplus.add(capacity_.time_per_transaction() / kHeadroom, given_up);
 }
 
+// After a pause, every transaction may get its lock too late to finish. Holders that wait for a
+// failed service look the same, so more must also have arrived than the lock can serve.
+bool Backlog::has_left_swamped_lock(const Ticket& ticket, Duration waited) const {
+    return ticket.has_passed_lock_queue && finished_ == ticket.finished_before && rate_ > 0 &&
+           static_cast<double>(queue_length()) > kLoadThatSwamps * rate_ * waited.count();
+}
+
+void Backlog::note_progress(const Ticket& ticket, Duration stay, Time now) {
+    const bool was_stuck = !overload_ && evidence_.misses > 0 && !is_moving(now);
+    (ticket.has_passed_lock_queue ? progress_at_lock_ : other_progress_) = {stay, now};
+    // The misses of a stuck queue say nothing about it once it moves.
+    if (was_stuck && is_moving(now)) evidence_ = {};
+}
+
+// In an overloaded queue every stay is long. If a quick transaction follows a slow one, then that
+// one has only met something like a slow disk or a pause of the process.
 bool Backlog::is_moving(Time now) const {
     const Duration wait = evidence_.mean_wait();
-    return slowest_ >= wait / 2 && now - slowest_at_ <= kRecent * std::max(wait, slowest_);
+    const auto is_late = [&](const Progress& last) {
+        return last.stay >= wait / 2 && now - last.at <= kRecent * std::max(wait, last.stay);
+    };
+    return is_late(progress_at_lock_) || is_late(other_progress_);
 }
 
 // Calls that a caller cancels together last no time, and are no evidence.
@@ -152,14 +155,9 @@ void Backlog::consider_overload(Time now) {
     const Duration wait = evidence_.mean_wait();
     const bool has_lasted = std::min(evidence_.excess, evidence_.misses) >= kExcessOfOverload &&
                             now - evidence_.since >= wait / 2;
-    if (!has_lasted) return;
-    if (!is_moving(now)) {
-        const Duration surplus =
-            std::max(observed_surplus_.amount(), evidence_.estimated_surplus.amount());
-        if (surplus <= kSurplusOfOverload * wait) return;
-        // With a rate of 0, one handler that hangs would keep every transaction out.
-        rate_ = std::max(rate_, rate_of(1, wait));
-    }
+    if (!has_lasted || !(is_moving(now) || overrun_.growth() > kOverrunOfOverload * wait)) return;
+    // With a rate of 0, one handler that hangs would keep every transaction out.
+    rate_ = std::max(rate_, rate_of(1, wait));
     const Duration patience = std::max(wait, slowest_);
     overload_ = {.patience = patience,
                  .began = now,

@@ -2,8 +2,8 @@
 //
 // An overloaded queue that is served in order commits nothing, because each transaction reaches its
 // front just before its deadline. The remedy is to refuse new transactions while the queue is long.
-// The node cannot see where they queue: for a lock, a mutex, an event loop or a processor. So it
-// only counts them from their arrival to their end.
+// The node sees their waits for its locks, but not for a mutex, an event loop or a processor. So it
+// counts them from their arrival to their end.
 //
 // The *queue* is the open transactions that have not been overtaken. If several later ones finish
 // in a row, then whatever an earlier one waits for does not hold up new ones. A single one may only
@@ -15,8 +15,9 @@
 //
 // Nothing is refused before all of these have been observed:
 //   1. More than three in four transactions have been misses, for some time.
-//   2. The queue is not merely stuck. Either a transaction has recently finished about as late, or
-//      the misses bring more work than the node can do (surplus_work.hpp).
+//   2. The queue moves, and is not stuck behind a transaction in doubt or a failed service. Either
+//      the last transaction that passed it was about as late, or the overrun grows (overrun.hpp).
+//      The rate of arrivals alone is no such sign, because retries multiply it during an outage.
 // From then on, the queue may be as long as it can be worked off within a share of the time that
 // callers wait (Little's law). That share grows until a *relapse* into such misses, so a node that
 // meets its deadlines stops refusing, whatever this class has measured.
@@ -29,7 +30,7 @@
 #include <optional>
 #include <set>
 
-#include "node/remote/surplus_work.hpp"
+#include "node/remote/overrun.hpp"
 
 namespace cinnabar::node {
 
@@ -44,6 +45,7 @@ class Backlog {
         Time arrived = {};
         Duration time_left{};
         uint32_t pass = 1;
+        bool has_passed_lock_queue = false;  // Its last wait for a lock has ended with a grant.
     };
     // A binding that rounds the time left may end a call so much before its deadline.
     static constexpr std::chrono::milliseconds kRounding{3};
@@ -79,10 +81,13 @@ class Backlog {
         uint64_t misses = 0;
         Duration waited{};  // by all of them
         Time since = {}, latest = {};
-        // Handlers that stop at the deadline hide their work, so it follows from the capacity.
-        SurplusWork estimated_surplus = {};
 
         Duration mean_wait() const { return waited / static_cast<double>(misses); }
+    };
+    // A transaction has passed the queue.
+    struct Progress {
+        Duration stay{};
+        Time at = {};
     };
     // The transactions that have finished since the last miss or overtaking.
     struct Streak {
@@ -91,9 +96,10 @@ class Backlog {
     };
 
     bool has_waited_long(const Ticket& ticket, Duration waited, Time now) const;
-    void observe_work(Duration waited, Time given_up, Time now);
-    void note_evidence(const Ticket& ticket, Time given_up, Time now);
+    void note_evidence(const Ticket& ticket, Duration waited, Time now);
     bool is_moving(Time now) const;
+    void note_progress(const Ticket& ticket, Duration stay, Time now);
+    bool has_left_swamped_lock(const Ticket& ticket, Duration waited) const;
     void consider_overload(Time now);
     void overtake_up_to(uint64_t number);
 
@@ -102,12 +108,11 @@ class Backlog {
     std::set<uint64_t> left_;  // These later ones have left it.
     Streak streak_;
     double rate_ = 0;  // Finished passes a second, during the latest one's stay.
-    ShownCapacity capacity_;
 
     Evidence evidence_;
-    // Handlers that still work for a miss, as under a mutex, return later and later.
-    SurplusWork observed_surplus_;
-    Time last_miss_at_;
+    // The last ones with and without a wait for a lock. Other keys would hide a hot key's queue.
+    Progress progress_at_lock_, other_progress_;
+    Overrun overrun_;
     Duration quickest_ = Duration::max() / 2;  // The shortest stay of a finished transaction.
     Duration slowest_{};                       // The longest recent stay of a finished transaction.
     Time slowest_at_;

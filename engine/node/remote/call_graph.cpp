@@ -37,6 +37,12 @@ void CallGraph::note_conflict(const Tid& tid) {
         branch->has_conflicts = branch->is_contended = true;
 }
 
+void CallGraph::note_end_of_wait(const Tid& tid, bool is_granted) {
+    const std::lock_guard lock(to_.mutex.of(tid));
+    if (Branch* const branch = to_.table.find_branch(tid))
+        branch->place.ticket.has_passed_lock_queue = is_granted;
+}
+
 OccupiedThreads CallGraph::threads_of(const Tid& tid) {
     const std::lock_guard lock(to_.mutex.of(tid));
     const Branch* const branch = to_.table.find_branch(tid);
