@@ -133,12 +133,13 @@ void DeadlockDetector::on_verdict(LockQueue::Waiter& waiter) {
     const auto found =
         std::find_if(first, last, [&](const auto& one) { return one.second.waiter == &waiter; });
     CNB_CHECK(found != last, {"transaction", waiter.age.tid.sequence});
-    wait_times_.add(executor_.now() - found->second.since);
+    const Time since = found->second.since;
+    wait_times_.add(executor_.now() - since);
     waiting_.erase(found);
     has_waiters_ = !waiting_.empty();
     if (!searches_ || waiter.handler != nullptr) return;
     host_.note_conflict(waiter.age.tid);
-    host_.note_end_of_wait(waiter.age.tid, waiter.verdict && waiter.verdict->has_value());
+    host_.note_end_of_wait(waiter.age.tid, since, waiter.verdict && waiter.verdict->has_value());
 }
 
 std::vector<EdgeChaser::Request> DeadlockDetector::requests_of(const Tid& tid) {

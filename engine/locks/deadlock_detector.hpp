@@ -39,7 +39,8 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
         // later.
         virtual void note_conflict(const Tid& tid) = 0;
         // The transaction's wait for a lock has ended.
-        virtual void note_end_of_wait(const Tid& tid, bool is_granted) = 0;
+        virtual void note_end_of_wait(const Tid& tid, Executor::Clock::time_point began,
+                                      bool is_granted) = 0;
         // The threads in which the transaction's callers wait for this node.
         virtual OccupiedThreads threads_of(const Tid& tid) = 0;
         // The time since the first such question after the transaction's last call of the library.

@@ -114,7 +114,9 @@ class Cluster {
         void note_conflict(const Tid& tid) override {
             if (branches.contains(tid)) branches.at(tid).has_conflicts = true;
         }
-        void note_end_of_wait(const Tid&, bool) override {}
+        void note_end_of_wait(const Tid& tid, Time, bool is_granted) override {
+            cluster.ended_wait_.emplace(tid, is_granted);
+        }
         OccupiedThreads threads_of(const Tid&) override { return {}; }
         std::chrono::milliseconds idle_time_of(const Tid&) override { return {}; }
         bool send_probe(NodeId to, const LockProbe& probe) override {
@@ -149,8 +151,12 @@ class Cluster {
         return true;
     }
     void on_wake(const std::shared_ptr<Access>& access) {
+        const auto ended_wait = std::exchange(ended_wait_, std::nullopt);
         if (access->state == Access::State::over) return;
         const std::optional<Result<void>>& verdict = access->waiter->verdict;
+        if (verdict && access->waiter->arrival != 0) {
+            EXPECT_EQ(ended_wait, std::pair(access->age.tid, verdict->has_value()));
+        }
         if (!verdict) return after({}, [access] { LockQueue::break_deadlocks(*access->waiter); });
         access->state = *verdict ? Access::State::granted : Access::State::over;
         access->on_verdict(*verdict);
@@ -185,6 +191,7 @@ class Cluster {
     std::map<uint64_t, SimulatedNode> nodes_;
     std::list<std::shared_ptr<Access>> accesses_;
     std::set<Tid> in_cycles_;
+    std::optional<std::pair<Tid, bool>> ended_wait_;  // The last report that a detector has made.
     size_t probes_ = 0;
 };
 

@@ -64,7 +64,7 @@ class Simulation {
             const bool barges = !is_stalled && !queue_.empty() &&
                                 std::bernoulli_distribution(server.barging)(random_);
             queue_.insert(barges ? std::next(queue_.begin()) : queue_.end(),
-                          {*ticket, now_, server.calls, work_of_call()});
+                          {*ticket, now_, server.calls, work_of_call(), !queue_.empty()});
         }
     }
 
@@ -78,6 +78,7 @@ class Simulation {
         Backlog::Ticket ticket;
         int arrived, calls_left;
         double work_left;
+        bool has_waited;
     };
 
     Backlog::Time time() const { return Backlog::Time() + std::chrono::milliseconds(now_); }
@@ -113,7 +114,7 @@ class Simulation {
         auto next = queue_.begin();
         for (size_t count = 0; count < served; ++count) {
             const auto one = next++;
-            one->ticket.has_passed_lock_queue = server.is_lock && now_ > one->arrived + 1;
+            if (server.is_lock && one->has_waited) one->ticket.lock_requested = one->ticket.arrived;
             if ((one->work_left -= work) > 1e-9) continue;
             if (--one->calls_left > 0 && !is_dead(*one)) {
                 if (server.forgets) enter_again(*one);
@@ -214,15 +215,17 @@ TEST(Backlog, AnOverloadThatBeginsDuringAPauseIsRecognised) {
 }
 
 TEST(Backlog, HoldersOfALockThatWaitForAFailedServiceAreNoOverload) {
-    Simulation simulation({.is_lock = true, .is_steady = true});
-    simulation.run(30, 10);
-    simulation.server.work = 60'000;
-    simulation.run(30, 30);
-    EXPECT_GT(simulation.misses, 800U);
-    EXPECT_EQ(simulation.refusals, 0U);
+    for (const int arrivals_before : {0, 1}) {
+        Simulation simulation({.is_lock = true, .is_steady = true});
+        simulation.arrive(arrivals_before);
+        simulation.run(0, 1);
+        simulation.server.work = 60'000;
+        simulation.run(45, 30);
+        EXPECT_GT(simulation.misses, 1000U);
+        EXPECT_EQ(simulation.refusals, 0U);
+    }
 }
 
-// The capacity is unknown, or the load is hardly above it.
 TEST(Backlog, DeadCallsThatFallFurtherBehindAreAnOverload) {
     for (const auto& [load, seconds_before] : {std::pair(3.0, 0), std::pair(1.2, 10)}) {
         Simulation simulation({.finishes_dead_calls = true, .is_steady = true});
@@ -285,10 +288,10 @@ class ParallelServer {
                 backlog_.finish(ticket, now_);
         }
     }
-    bool try_enter(int stay, bool has_passed_lock_queue = false) {
+    bool try_enter(int stay, std::optional<int> before_lock = {}) {
         auto ticket = backlog_.try_enter(now_, kDeadline);
         if (!ticket) return false;
-        ticket->has_passed_lock_queue = has_passed_lock_queue;
+        if (before_lock) ticket->lock_requested = now_ + std::chrono::milliseconds(*before_lock);
         ends_.emplace(now_ + std::chrono::milliseconds(stay), *ticket);
         return true;
     }
@@ -306,7 +309,7 @@ class ParallelServer {
 TEST(Backlog, AnOutageBehindTheHandlerIsNoOverload) {
     // The handler stops at the deadline, or at a later timeout of its own.
     for (const int failing_stay : {kPatience, 5 * kPatience})
-        for (const bool holds_lock : {false, true}) {
+        for (const std::optional<int> before_lock : {std::optional<int>(), {0}}) {
             ParallelServer server;
             for (int now = 0; now < 60'000; ++now) {
                 const bool is_paused = now % 7000 >= 6400 || (now >= 40'000 && now < 50'000);
@@ -316,10 +319,21 @@ TEST(Backlog, AnOutageBehindTheHandlerIsNoOverload) {
                 if (!is_healthy && now < 5000) continue;
                 const int healthy_stay = now % 3000 == 0 ? 900 : 200;
                 ASSERT_TRUE(is_healthy ? server.try_enter(healthy_stay)
-                                       : server.try_enter(failing_stay, holds_lock))
+                                       : server.try_enter(failing_stay, before_lock))
                     << failing_stay << " ms, at " << now;
             }
         }
+}
+
+// Most of the work precedes the lock, so the retries do not exceed what that lock can serve.
+TEST(Backlog, HoldersOfABriefLockThatWaitForAStalledDiskAreNoOverload) {
+    ParallelServer server;
+    for (int now = 0; now < 20'000; ++now) {
+        server.step();
+        const bool is_stalled = now >= 5000;
+        if (now % (is_stalled ? 10 : 100) != 0) continue;
+        ASSERT_TRUE(is_stalled ? server.try_enter(kPatience, 98) : server.try_enter(100)) << now;
+    }
 }
 
 TEST(Backlog, QuickTransactionsOnOtherKeysDoNotHideAHotKey) {
@@ -327,7 +341,7 @@ TEST(Backlog, QuickTransactionsOnOtherKeysDoNotHideAHotKey) {
     for (int now = 0; now < 5000; ++now) {
         server.step();
         // The hot key serves 50 a second of the 250 that arrive.
-        if (now % 4 == 0 && !server.try_enter(std::min(20 + 4 * now, kPatience), true)) return;
+        if (now % 4 == 0 && !server.try_enter(std::min(20 + 4 * now, kPatience), 0)) return;
         if (now % 40 == 0 && !server.try_enter(1)) return;
     }
     FAIL() << "nothing was refused";

@@ -16,7 +16,7 @@ constexpr uint32_t kStreakThatOvertakes = 8;
 constexpr double kFirstShare = 0.5, kGrowthOfShare = 0.04;
 // The growth of the overrun that shows an overload, as a multiple of the time that callers wait.
 constexpr double kOverrunOfOverload = 1.5;
-// This multiple of the measured rate leaves room for the error of that measurement.
+// A lock is swamped at this multiple of its capacity, which leaves room for random arrivals.
 constexpr double kLoadThatSwamps = 1.5;
 // An observation is recent for so many times the wait that it concerns.
 constexpr int kRecent = 4;
@@ -63,6 +63,7 @@ void Backlog::finish(const Ticket& ticket, Time now) {
     ++finished_;
     evidence_.excess -= std::min(evidence_.excess, kMissesForEachFinish);
     if (evidence_.excess == 0) evidence_ = {};
+    evidence_.swamped = {};
     const Duration stay = now - ticket.arrived;
     quickest_ = std::min(quickest_, stay);
     if (ticket.number <= overtaken_) return;
@@ -71,7 +72,7 @@ void Backlog::finish(const Ticket& ticket, Time now) {
     if (streak_.length == kStreakThatOvertakes)
         overtake_up_to(std::exchange(streak_, {}).first_number);
     rate_ = rate_of(finished_ - ticket.finished_before, stay);
-    note_progress(ticket, stay, now);
+    note_finish(ticket, now);
     if (stay >= slowest_ || now - slowest_at_ > kRecent * slowest_) {
         slowest_ = stay;
         slowest_at_ = now;
@@ -87,7 +88,6 @@ void Backlog::miss(const Ticket& ticket, Time given_up, Time now) {
     // A call that was cancelled at once counts here too, since its handler can hold up the queue.
     overrun_.add(given_up, now, finished_ > 0 ? std::max(waited, quickest_) : waited);
     if (!has_waited_long(ticket, waited, now)) return;
-    if (has_left_swamped_lock(ticket, waited)) note_progress(ticket, waited, now);
     if (overload_ && now >= overload_->until) overload_.reset();
     note_evidence(ticket, waited, now);
     if (!overload_) return consider_overload(now);
@@ -124,30 +124,40 @@ void Backlog::note_evidence(const Ticket& ticket, Duration waited, Time now) {
     evidence_.excess += 1 + kMissesForEachFinish * (ticket.pass - 1);
     ++evidence_.misses;
     evidence_.waited += waited;
+    if (has_left_swamped_lock(ticket, waited)) evidence_.swamped.extend_to(now);
 }
 
 // After a pause, every transaction may get its lock too late to finish. Holders that wait for a
-// failed service look the same, so more must also have arrived than the lock can serve.
+// failed service or disk look the same, so more must also have arrived than the lock can serve.
 bool Backlog::has_left_swamped_lock(const Ticket& ticket, Duration waited) const {
-    return ticket.has_passed_lock_queue && finished_ == ticket.finished_before && rate_ > 0 &&
-           static_cast<double>(queue_length()) > kLoadThatSwamps * rate_ * waited.count();
+    if (!ticket.lock_requested || finished_ == 0) return false;
+    const Duration hold = quickest_ - (*ticket.lock_requested - ticket.arrived);
+    return static_cast<double>(queue_length()) * hold > kLoadThatSwamps * waited;
 }
 
-void Backlog::note_progress(const Ticket& ticket, Duration stay, Time now) {
-    const bool was_stuck = !overload_ && evidence_.misses > 0 && !is_moving(now);
-    (ticket.has_passed_lock_queue ? progress_at_lock_ : other_progress_) = {stay, now};
-    // The misses of a stuck queue say nothing about it once it moves.
-    if (was_stuck && is_moving(now)) evidence_ = {};
+void Backlog::note_finish(const Ticket& ticket, Time now) {
+    const bool was_stuck = !overload_ && evidence_.misses > 0 && !has_finished_late(now);
+    // GCC 12 miscompiles an assignment of this list to the conditional expression itself.
+    Finish& last = ticket.lock_requested ? last_at_lock_ : last_without_lock_;
+    last = {now - ticket.arrived, now};
+    // A queue that was stuck has begun to move, and its earlier misses say nothing about that.
+    if (was_stuck && has_finished_late(now)) evidence_ = {};
 }
 
 // In an overloaded queue every stay is long. If a quick transaction follows a slow one, then that
 // one has only met something like a slow disk or a pause of the process.
-bool Backlog::is_moving(Time now) const {
+bool Backlog::has_finished_late(Time now) const {
     const Duration wait = evidence_.mean_wait();
-    const auto is_late = [&](const Progress& last) {
+    const auto is_late = [&](const Finish& last) {
         return last.stay >= wait / 2 && now - last.at <= kRecent * std::max(wait, last.stay);
     };
-    return is_late(progress_at_lock_) || is_late(other_progress_);
+    return is_late(last_at_lock_) || is_late(last_without_lock_);
+}
+
+bool Backlog::is_moving(Time now) const {
+    const Duration wait = evidence_.mean_wait();
+    return has_finished_late(now) || overrun_.growth() > kOverrunOfOverload * wait ||
+           evidence_.swamped.length >= wait;
 }
 
 // Calls that a caller cancels together last no time, and are no evidence.
@@ -155,7 +165,7 @@ void Backlog::consider_overload(Time now) {
     const Duration wait = evidence_.mean_wait();
     const bool has_lasted = std::min(evidence_.excess, evidence_.misses) >= kExcessOfOverload &&
                             now - evidence_.since >= wait / 2;
-    if (!has_lasted || !(is_moving(now) || overrun_.growth() > kOverrunOfOverload * wait)) return;
+    if (!has_lasted || !is_moving(now)) return;
     // With a rate of 0, one handler that hangs would keep every transaction out.
     rate_ = std::max(rate_, rate_of(1, wait));
     const Duration patience = std::max(wait, slowest_);

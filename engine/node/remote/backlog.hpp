@@ -15,9 +15,12 @@
 //
 // Nothing is refused before all of these have been observed:
 //   1. More than three in four transactions have been misses, for some time.
-//   2. The queue moves, and is not stuck behind a transaction in doubt or a failed service. Either
-//      the last transaction that passed it was about as late, or the overrun grows (overrun.hpp).
-//      The rate of arrivals alone is no such sign, because retries multiply it during an outage.
+//   2. The queue moves, and is not stuck behind a transaction in doubt or a failed service. The
+//      rate of arrivals alone is no sign of that, because retries multiply it during an outage.
+//      Any one of these is a sign:
+//      - The last transaction that finished was about as late as the misses.
+//      - The overrun of the handlers grows (overrun.hpp).
+//      - A lock is *swamped*: it passes from miss to miss, and more wait than it can serve in time.
 // From then on, the queue may be as long as it can be worked off within a share of the time that
 // callers wait (Little's law). That share grows until a *relapse* into such misses, so a node that
 // meets its deadlines stops refusing, whatever this class has measured.
@@ -25,6 +28,7 @@
 // It has no thread and reads no clock. The caller guards it.
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <cstdint>
 #include <optional>
@@ -45,7 +49,8 @@ class Backlog {
         Time arrived = {};
         Duration time_left{};
         uint32_t pass = 1;
-        bool has_passed_lock_queue = false;  // Its last wait for a lock has ended with a grant.
+        // When its last wait for a lock began. It is set only if that lock was granted.
+        std::optional<Time> lock_requested = {};
     };
     // A binding that rounds the time left may end a call so much before its deadline.
     static constexpr std::chrono::milliseconds kRounding{3};
@@ -75,17 +80,26 @@ class Backlog {
         Duration patience_for_all_passes() const { return patience * mean_passes(); }
     };
 
+    struct Period {
+        Time first = Time::max();
+        Duration length{};
+
+        void extend_to(Time now) {
+            first = std::min(first, now);
+            length = now - first;
+        }
+    };
     // The misses that finished transactions have not outweighed.
     struct Evidence {
         uint64_t excess = 0;  // The earlier passes of a miss count as if they had not finished.
         uint64_t misses = 0;
         Duration waited{};  // by all of them
         Time since = {}, latest = {};
+        Period swamped = {};  // The misses at a swamped lock, since a transaction last finished.
 
         Duration mean_wait() const { return waited / static_cast<double>(misses); }
     };
-    // A transaction has passed the queue.
-    struct Progress {
+    struct Finish {
         Duration stay{};
         Time at = {};
     };
@@ -97,8 +111,9 @@ class Backlog {
 
     bool has_waited_long(const Ticket& ticket, Duration waited, Time now) const;
     void note_evidence(const Ticket& ticket, Duration waited, Time now);
+    void note_finish(const Ticket& ticket, Time now);
+    bool has_finished_late(Time now) const;
     bool is_moving(Time now) const;
-    void note_progress(const Ticket& ticket, Duration stay, Time now);
     bool has_left_swamped_lock(const Ticket& ticket, Duration waited) const;
     void consider_overload(Time now);
     void overtake_up_to(uint64_t number);
@@ -110,8 +125,8 @@ class Backlog {
     double rate_ = 0;  // Finished passes a second, during the latest one's stay.
 
     Evidence evidence_;
-    // The last ones with and without a wait for a lock. Other keys would hide a hot key's queue.
-    Progress progress_at_lock_, other_progress_;
+    // Those that have waited for a lock are apart, since other keys would hide a hot key's queue.
+    Finish last_at_lock_, last_without_lock_;
     Overrun overrun_;
     Duration quickest_ = Duration::max() / 2;  // The shortest stay of a finished transaction.
     Duration slowest_{};                       // The longest recent stay of a finished transaction.

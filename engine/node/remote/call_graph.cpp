@@ -37,10 +37,10 @@ void CallGraph::note_conflict(const Tid& tid) {
         branch->has_conflicts = branch->is_contended = true;
 }
 
-void CallGraph::note_end_of_wait(const Tid& tid, bool is_granted) {
+void CallGraph::note_end_of_wait(const Tid& tid, Time began, bool is_granted) {
     const std::lock_guard lock(to_.mutex.of(tid));
     if (Branch* const branch = to_.table.find_branch(tid))
-        branch->place.ticket.has_passed_lock_queue = is_granted;
+        branch->place.ticket.lock_requested = is_granted ? std::optional(began) : std::nullopt;
 }
 
 OccupiedThreads CallGraph::threads_of(const Tid& tid) {

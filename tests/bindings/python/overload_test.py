@@ -63,7 +63,7 @@ def test_it_refuses_new_transactions_and_goes_on_committing(pool, kind, limit, p
 
     async def main():
         async with nodes(pool, kind) as (server, client), asyncio.TaskGroup() as group:
-            assert await transact(client) is None
+            assert await transact(client) is None  # It shows the node how long the work takes.
             # The queue then grows too long before any transaction has finished late.
             group.create_task(transact(client, deadline=PATIENCE, pause=pause))
             until = time.monotonic() + 30
