@@ -102,6 +102,7 @@ void DeadlockDetector::on_wait(LockQueue::Waiter& waiter) {
     const Waiting waiting{&waiter,
                           draw_number(),
                           executor_.now(),
+                          static_cast<uint32_t>(waiter.line->exclusive.size()),
                           waiter.blocks_thread && executor_.is_in_loop(),
                           executor_.is_own_thread(),
                           is_server_thread()};
@@ -133,13 +134,12 @@ void DeadlockDetector::on_verdict(LockQueue::Waiter& waiter) {
     const auto found =
         std::find_if(first, last, [&](const auto& one) { return one.second.waiter == &waiter; });
     CNB_CHECK(found != last, {"transaction", waiter.age.tid.sequence});
-    const Time since = found->second.since;
-    wait_times_.add(executor_.now() - since);
+    const EndedWait wait{found->second.since, found->second.writers,
+                         waiter.verdict.value().has_value()};
+    wait_times_.add(executor_.now() - wait.began);
     waiting_.erase(found);
     has_waiters_ = !waiting_.empty();
-    if (!searches_ || waiter.handler != nullptr) return;
-    host_.note_conflict(waiter.age.tid);
-    host_.note_end_of_wait(waiter.age.tid, since, waiter.verdict && waiter.verdict->has_value());
+    if (searches_ && waiter.handler == nullptr) host_.note_end_of_wait(waiter.age.tid, wait);
 }
 
 std::vector<EdgeChaser::Request> DeadlockDetector::requests_of(const Tid& tid) {

@@ -31,6 +31,12 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
   public:
     static constexpr std::chrono::milliseconds kRepeatInterval{100};
 
+    struct EndedWait {
+        Executor::Clock::time_point began;
+        uint32_t writers = 0;  // So many exclusive requests then waited for the same keys.
+        bool is_granted = false;
+    };
+
     // None of these blocks.
     class Host {
       public:
@@ -38,9 +44,8 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
         // Sets CallNeighbours::has_conflicts, here and at the nodes that the transaction calls
         // later.
         virtual void note_conflict(const Tid& tid) = 0;
-        // The transaction's wait for a lock has ended.
-        virtual void note_end_of_wait(const Tid& tid, Executor::Clock::time_point began,
-                                      bool is_granted) = 0;
+        // The transaction's wait for a lock has ended. It implies note_conflict().
+        virtual void note_end_of_wait(const Tid& tid, const EndedWait& wait) = 0;
         // The threads in which the transaction's callers wait for this node.
         virtual OccupiedThreads threads_of(const Tid& tid) = 0;
         // The time since the first such question after the transaction's last call of the library.
@@ -77,6 +82,7 @@ class DeadlockDetector final : public LockQueue::Observer, private EdgeChaser::S
         LockQueue::Waiter* waiter;
         uint64_t number;
         Time since;
+        uint32_t writers;
         bool blocks_loop;
         bool is_in_nodes_thread, is_in_server_thread;
         pthread_t thread = ::pthread_self();

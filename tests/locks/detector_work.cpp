@@ -37,7 +37,7 @@ class Node final : DeadlockDetector::Host, Executor {
         return {CallNeighbours::State::active, {NodeId{2}}};
     }
     void note_conflict(const Tid&) override {}
-    void note_end_of_wait(const Tid&, Clock::time_point, bool) override {}
+    void note_end_of_wait(const Tid&, const DeadlockDetector::EndedWait&) override {}
     OccupiedThreads threads_of(const Tid&) override { return {}; }
     std::chrono::milliseconds idle_time_of(const Tid&) override { return {}; }
     bool send_probe(NodeId, const LockProbe&) override { return true; }

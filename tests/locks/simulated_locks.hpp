@@ -114,8 +114,9 @@ class Cluster {
         void note_conflict(const Tid& tid) override {
             if (branches.contains(tid)) branches.at(tid).has_conflicts = true;
         }
-        void note_end_of_wait(const Tid& tid, Time, bool is_granted) override {
-            cluster.ended_wait_.emplace(tid, is_granted);
+        void note_end_of_wait(const Tid& tid, const DeadlockDetector::EndedWait& wait) override {
+            note_conflict(tid);
+            cluster.ended_wait_.emplace(tid, wait.is_granted);
         }
         OccupiedThreads threads_of(const Tid&) override { return {}; }
         std::chrono::milliseconds idle_time_of(const Tid&) override { return {}; }

@@ -64,7 +64,8 @@ class Simulation {
             const bool barges = !is_stalled && !queue_.empty() &&
                                 std::bernoulli_distribution(server.barging)(random_);
             queue_.insert(barges ? std::next(queue_.begin()) : queue_.end(),
-                          {*ticket, now_, server.calls, work_of_call(), !queue_.empty()});
+                          {*ticket, now_, server.calls, work_of_call(),
+                           static_cast<uint32_t>(queue_.size())});
         }
     }
 
@@ -78,7 +79,7 @@ class Simulation {
         Backlog::Ticket ticket;
         int arrived, calls_left;
         double work_left;
-        bool has_waited;
+        uint32_t writers;  // They waited when it arrived.
     };
 
     Backlog::Time time() const { return Backlog::Time() + std::chrono::milliseconds(now_); }
@@ -114,7 +115,8 @@ class Simulation {
         auto next = queue_.begin();
         for (size_t count = 0; count < served; ++count) {
             const auto one = next++;
-            if (server.is_lock && one->has_waited) one->ticket.lock_requested = one->ticket.arrived;
+            if (server.is_lock) one->ticket.lock_queue = one->writers;
+            one->ticket.lock_requested = one->ticket.arrived;
             if ((one->work_left -= work) > 1e-9) continue;
             if (--one->calls_left > 0 && !is_dead(*one)) {
                 if (server.forgets) enter_again(*one);
@@ -288,10 +290,11 @@ class ParallelServer {
                 backlog_.finish(ticket, now_);
         }
     }
-    bool try_enter(int stay, std::optional<int> before_lock = {}) {
+    bool try_enter(int stay, uint32_t lock_queue = 0, int before_lock = 0) {
         auto ticket = backlog_.try_enter(now_, kDeadline);
         if (!ticket) return false;
-        if (before_lock) ticket->lock_requested = now_ + std::chrono::milliseconds(*before_lock);
+        ticket->lock_queue = lock_queue;
+        ticket->lock_requested = now_ + std::chrono::milliseconds(before_lock);
         ends_.emplace(now_ + std::chrono::milliseconds(stay), *ticket);
         return true;
     }
@@ -309,7 +312,7 @@ class ParallelServer {
 TEST(Backlog, AnOutageBehindTheHandlerIsNoOverload) {
     // The handler stops at the deadline, or at a later timeout of its own.
     for (const int failing_stay : {kPatience, 5 * kPatience})
-        for (const std::optional<int> before_lock : {std::optional<int>(), {0}}) {
+        for (const uint32_t lock_queue : {0U, 200U}) {
             ParallelServer server;
             for (int now = 0; now < 60'000; ++now) {
                 const bool is_paused = now % 7000 >= 6400 || (now >= 40'000 && now < 50'000);
@@ -318,8 +321,8 @@ TEST(Backlog, AnOutageBehindTheHandlerIsNoOverload) {
                 const bool is_healthy = now % 50 == 0;
                 if (!is_healthy && now < 5000) continue;
                 const int healthy_stay = now % 3000 == 0 ? 900 : 200;
-                ASSERT_TRUE(is_healthy ? server.try_enter(healthy_stay)
-                                       : server.try_enter(failing_stay, before_lock))
+                ASSERT_TRUE(is_healthy ? server.try_enter(healthy_stay, healthy_stay > 200)
+                                       : server.try_enter(failing_stay, lock_queue))
                     << failing_stay << " ms, at " << now;
             }
         }
@@ -332,7 +335,37 @@ TEST(Backlog, HoldersOfABriefLockThatWaitForAStalledDiskAreNoOverload) {
         server.step();
         const bool is_stalled = now >= 5000;
         if (now % (is_stalled ? 10 : 100) != 0) continue;
-        ASSERT_TRUE(is_stalled ? server.try_enter(kPatience, 98) : server.try_enter(100)) << now;
+        ASSERT_TRUE(is_stalled ? server.try_enter(kPatience, 100, 98) : server.try_enter(100))
+            << now;
+    }
+}
+
+// Each key has a short queue, although the handler has many open transactions.
+TEST(Backlog, HoldersOfManyLocksThatWaitForAFailedServiceAreNoOverload) {
+    ParallelServer server;
+    for (int now = 0; now < 20'000; ++now) {
+        server.step();
+        const bool is_down = now >= 5000;
+        if (now % (is_down ? 5 : 40) != 0) continue;
+        ASSERT_TRUE(is_down ? server.try_enter(kPatience, 4) : server.try_enter(100)) << now;
+    }
+}
+
+TEST(Backlog, AServiceThatBecomesEverSlowerIsNoOverload) {
+    ParallelServer server;
+    for (int now = 0; now < 30'000; ++now) {
+        server.step();
+        if (now % 40 != 0) continue;
+        ASSERT_TRUE(server.try_enter(now < 5000 ? 100 : kPatience + (now - 5000) / 2)) << now;
+    }
+}
+
+TEST(Backlog, AnOutageOfAServiceThatIsAlwaysSlowIsNoOverload) {
+    ParallelServer server;
+    for (int now = 0; now < 10'000; ++now) {
+        server.step();
+        if (now % 10 != 0) continue;
+        ASSERT_TRUE(server.try_enter(now < 5000 ? 600 : kPatience)) << now;
     }
 }
 
@@ -341,7 +374,9 @@ TEST(Backlog, QuickTransactionsOnOtherKeysDoNotHideAHotKey) {
     for (int now = 0; now < 5000; ++now) {
         server.step();
         // The hot key serves 50 a second of the 250 that arrive.
-        if (now % 4 == 0 && !server.try_enter(std::min(20 + 4 * now, kPatience), 0)) return;
+        if (now % 4 == 0 && !server.try_enter(std::min(20 + 4 * now, kPatience),
+                                              static_cast<uint32_t>(std::min(now / 5, 250))))
+            return;
         if (now % 40 == 0 && !server.try_enter(1)) return;
     }
     FAIL() << "nothing was refused";

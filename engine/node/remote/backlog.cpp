@@ -11,13 +11,14 @@ namespace {
 
 constexpr uint64_t kMissesForEachFinish = 3;
 constexpr uint64_t kExcessOfOverload = 8, kExcessOfRelapse = 4;
-constexpr uint32_t kStreakThatOvertakes = 8;
+constexpr uint32_t kStreakThatOvertakes = 8, kQueueOfHotKey = 4;
 // These two are shares of the time that callers wait. The second is added in each such time.
 constexpr double kFirstShare = 0.5, kGrowthOfShare = 0.04;
 // The growth of the overrun that shows an overload, as a multiple of the time that callers wait.
 constexpr double kOverrunOfOverload = 1.5;
 // A lock is swamped at this multiple of its capacity, which leaves room for random arrivals.
 constexpr double kLoadThatSwamps = 1.5;
+constexpr double kWeightOfLatestWork = 0.125;
 // An observation is recent for so many times the wait that it concerns.
 constexpr int kRecent = 4;
 
@@ -72,6 +73,8 @@ void Backlog::finish(const Ticket& ticket, Time now) {
     if (streak_.length == kStreakThatOvertakes)
         overtake_up_to(std::exchange(streak_, {}).first_number);
     rate_ = rate_of(finished_ - ticket.finished_before, stay);
+    const Duration work(1 / rate_), usual = usual_work_.value_or(work);
+    usual_work_ = usual + kWeightOfLatestWork * (work - usual);
     note_finish(ticket, now);
     if (stay >= slowest_ || now - slowest_at_ > kRecent * slowest_) {
         slowest_ = stay;
@@ -86,7 +89,7 @@ void Backlog::miss(const Ticket& ticket, Time given_up, Time now) {
     withdraw(ticket);
     const Duration waited = given_up - ticket.arrived;
     // A call that was cancelled at once counts here too, since its handler can hold up the queue.
-    overrun_.add(given_up, now, finished_ > 0 ? std::max(waited, quickest_) : waited);
+    overrun_.add(given_up, now, work_at_most(waited));
     if (!has_waited_long(ticket, waited, now)) return;
     if (overload_ && now >= overload_->until) overload_.reset();
     note_evidence(ticket, waited, now);
@@ -130,33 +133,38 @@ void Backlog::note_evidence(const Ticket& ticket, Duration waited, Time now) {
 // After a pause, every transaction may get its lock too late to finish. Holders that wait for a
 // failed service or disk look the same, so more must also have arrived than the lock can serve.
 bool Backlog::has_left_swamped_lock(const Ticket& ticket, Duration waited) const {
-    if (!ticket.lock_requested || finished_ == 0) return false;
-    const Duration hold = quickest_ - (*ticket.lock_requested - ticket.arrived);
-    return static_cast<double>(queue_length()) * hold > kLoadThatSwamps * waited;
+    if (ticket.lock_queue == 0 || !usual_work_) return false;
+    const Duration hold = *usual_work_ - (ticket.lock_requested - ticket.arrived);
+    return ticket.lock_queue * hold > kLoadThatSwamps * waited;
+}
+
+// A handler that takes longer than its usual work has met a pause, or a slow service behind it.
+Backlog::Duration Backlog::work_at_most(Duration waited) const {
+    return usual_work_ ? std::min(*usual_work_, std::max(waited, quickest_)) : waited;
 }
 
 void Backlog::note_finish(const Ticket& ticket, Time now) {
-    const bool was_stuck = !overload_ && evidence_.misses > 0 && !has_finished_late(now);
-    // GCC 12 miscompiles an assignment of this list to the conditional expression itself.
-    Finish& last = ticket.lock_requested ? last_at_lock_ : last_without_lock_;
+    const bool was_stuck = !overload_ && evidence_.misses > 0 && !has_finished_slowly(now);
+    Finish& last = ticket.lock_queue >= kQueueOfHotKey ? last_at_hot_key_ : last_elsewhere_;
     last = {now - ticket.arrived, now};
     // A queue that was stuck has begun to move, and its earlier misses say nothing about that.
-    if (was_stuck && has_finished_late(now)) evidence_ = {};
+    if (was_stuck && has_finished_slowly(now)) evidence_ = {};
 }
 
 // In an overloaded queue every stay is long. If a quick transaction follows a slow one, then that
 // one has only met something like a slow disk or a pause of the process.
-bool Backlog::has_finished_late(Time now) const {
+bool Backlog::has_finished_slowly(Time now) const {
     const Duration wait = evidence_.mean_wait();
-    const auto is_late = [&](const Finish& last) {
-        return last.stay >= wait / 2 && now - last.at <= kRecent * std::max(wait, last.stay);
+    const auto is_slow = [&](const Finish& last) {
+        return last.stay >= std::max(wait / 2, 2 * quickest_) &&
+               now - last.at <= kRecent * std::max(wait, last.stay);
     };
-    return is_late(last_at_lock_) || is_late(last_without_lock_);
+    return is_slow(last_at_hot_key_) || is_slow(last_elsewhere_);
 }
 
 bool Backlog::is_moving(Time now) const {
     const Duration wait = evidence_.mean_wait();
-    return has_finished_late(now) || overrun_.growth() > kOverrunOfOverload * wait ||
+    return has_finished_slowly(now) || overrun_.growth() > kOverrunOfOverload * wait ||
            evidence_.swamped.length >= wait;
 }
 

@@ -18,7 +18,8 @@
 //   2. The queue moves, and is not stuck behind a transaction in doubt or a failed service. The
 //      rate of arrivals alone is no sign of that, because retries multiply it during an outage.
 //      Any one of these is a sign:
-//      - The last transaction that finished was about as late as the misses.
+//      - The last transaction that finished was about as slow as the misses, and far slower than
+//        the quickest.
 //      - The overrun of the handlers grows (overrun.hpp).
 //      - A lock is *swamped*: it passes from miss to miss, and more wait than it can serve in time.
 // From then on, the queue may be as long as it can be worked off within a share of the time that
@@ -49,8 +50,9 @@ class Backlog {
         Time arrived = {};
         Duration time_left{};
         uint32_t pass = 1;
-        // When its last wait for a lock began. It is set only if that lock was granted.
-        std::optional<Time> lock_requested = {};
+        // Its last wait for a lock began with this many writers waiting. It is 0 without a grant.
+        uint32_t lock_queue = 0;
+        Time lock_requested = {};
     };
     // A binding that rounds the time left may end a call so much before its deadline.
     static constexpr std::chrono::milliseconds kRounding{3};
@@ -111,8 +113,9 @@ class Backlog {
 
     bool has_waited_long(const Ticket& ticket, Duration waited, Time now) const;
     void note_evidence(const Ticket& ticket, Duration waited, Time now);
+    Duration work_at_most(Duration waited) const;
     void note_finish(const Ticket& ticket, Time now);
-    bool has_finished_late(Time now) const;
+    bool has_finished_slowly(Time now) const;
     bool is_moving(Time now) const;
     bool has_left_swamped_lock(const Ticket& ticket, Duration waited) const;
     void consider_overload(Time now);
@@ -122,11 +125,12 @@ class Backlog {
     uint64_t overtaken_ = 0;   // No ticket up to this number is in the queue.
     std::set<uint64_t> left_;  // These later ones have left it.
     Streak streak_;
-    double rate_ = 0;  // Finished passes a second, during the latest one's stay.
+    double rate_ = 0;                     // Finished passes a second, during the latest one's stay.
+    std::optional<Duration> usual_work_;  // A moving average of the inverse of that rate.
 
     Evidence evidence_;
-    // Those that have waited for a lock are apart, since other keys would hide a hot key's queue.
-    Finish last_at_lock_, last_without_lock_;
+    // The last transaction from a hot key's queue has its own record, which other keys do not hide.
+    Finish last_at_hot_key_, last_elsewhere_;
     Overrun overrun_;
     Duration quickest_ = Duration::max() / 2;  // The shortest stay of a finished transaction.
     Duration slowest_{};                       // The longest recent stay of a finished transaction.

@@ -37,10 +37,13 @@ void CallGraph::note_conflict(const Tid& tid) {
         branch->has_conflicts = branch->is_contended = true;
 }
 
-void CallGraph::note_end_of_wait(const Tid& tid, Time began, bool is_granted) {
+void CallGraph::note_end_of_wait(const Tid& tid, const DeadlockDetector::EndedWait& wait) {
     const std::lock_guard lock(to_.mutex.of(tid));
-    if (Branch* const branch = to_.table.find_branch(tid))
-        branch->place.ticket.lock_requested = is_granted ? std::optional(began) : std::nullopt;
+    Branch* const branch = to_.table.find_branch(tid);
+    if (branch == nullptr) return;
+    branch->has_conflicts = branch->is_contended = true;
+    branch->place.ticket.lock_requested = wait.began;
+    branch->place.ticket.lock_queue = wait.is_granted ? wait.writers : 0;
 }
 
 OccupiedThreads CallGraph::threads_of(const Tid& tid) {

@@ -15,7 +15,7 @@ class CallGraph final : public DeadlockDetector::Host {
 
     CallNeighbours neighbours_of(const Tid& tid) override;
     void note_conflict(const Tid& tid) override;
-    void note_end_of_wait(const Tid& tid, Time began, bool is_granted) override;
+    void note_end_of_wait(const Tid& tid, const DeadlockDetector::EndedWait& wait) override;
     OccupiedThreads threads_of(const Tid& tid) override;
     std::chrono::milliseconds idle_time_of(const Tid& tid) override;
     bool send_probe(NodeId to, const LockProbe& probe) override {

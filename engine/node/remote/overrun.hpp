@@ -1,7 +1,8 @@
 // The *overrun* is the time for which a handler goes on after its caller has given up.
 //
 // Handlers that queue for a mutex cannot stop, so under overload each has a longer overrun than the
-// one before it. If they all wait for a timeout of their own, their overrun stays the same.
+// one before it. A pause or a slow service lengthens it too. So this class counts only the growth
+// that the handlers' usual work explains.
 //
 // This class has no thread and reads no clock. The caller guards it.
 #pragma once
@@ -17,7 +18,7 @@ class Overrun {
     using Duration = std::chrono::duration<double>;
 
     // A handler has returned. Of the time since the previous return, at most `work_max` counts as
-    // its work, so that a pause of the process does not look like a long queue.
+    // its work.
     void add(Time given_up, Time now, Duration work_max) {
         // A handler that later ones have overtaken has waited for something other than a queue.
         if (given_up < given_up_) return;
@@ -27,7 +28,6 @@ class Overrun {
         given_up_ = given_up;
         returned_ = now;
     }
-    // The latest overrun exceeds the shortest one by this much.
     Duration growth() const { return growth_; }
 
   private:
