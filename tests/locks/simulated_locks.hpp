@@ -32,6 +32,7 @@ struct Access {
     std::function<void(const Result<void>&)> on_verdict;
     std::unique_ptr<LockQueue::Waiter> waiter = {};
     enum class State : uint8_t { waiting, granted, over } state = State::waiting;
+    bool has_waited = false;
 
     bool conflicts_with(const Access& other) const {
         return age.tid != other.age.tid && node == other.node && table == other.table &&
@@ -80,6 +81,7 @@ class Cluster {
             access->waiter->verdict.emplace();
             return wake();
         }
+        access->has_waited = true;
         table.enqueue(*access->waiter);
         note_cycles();
         LockQueue::break_deadlocks(*access->waiter);
@@ -155,7 +157,7 @@ class Cluster {
         const auto ended_wait = std::exchange(ended_wait_, std::nullopt);
         if (access->state == Access::State::over) return;
         const std::optional<Result<void>>& verdict = access->waiter->verdict;
-        if (verdict && access->waiter->arrival != 0) {
+        if (verdict && access->has_waited) {
             EXPECT_EQ(ended_wait, std::pair(access->age.tid, verdict->has_value()));
         }
         if (!verdict) return after({}, [access] { LockQueue::break_deadlocks(*access->waiter); });
