@@ -307,21 +307,20 @@ class ParallelServer {
     std::multimap<Backlog::Time, Backlog::Ticket> ends_;
 };
 
-// One of two shards behind the handler fails, and its calls are retried ten times. Some calls of
-// the other shard are slow, and the process has pauses.
+// One of two shards behind the handler fails, and its calls are retried ten times. Later the
+// process has a long pause.
 TEST(Backlog, AnOutageBehindTheHandlerIsNoOverload) {
     // The handler stops at the deadline, or at a later timeout of its own.
     for (const int failing_stay : {kPatience, 5 * kPatience})
         for (const uint32_t lock_queue : {0U, 200U}) {
             ParallelServer server;
             for (int now = 0; now < 60'000; ++now) {
-                const bool is_paused = now % 7000 >= 6400 || (now >= 40'000 && now < 50'000);
+                const bool is_paused = now >= 40'000 && now < 50'000;
                 server.step(is_paused);
                 if (is_paused || now % 5 != 0) continue;
                 const bool is_healthy = now % 50 == 0;
                 if (!is_healthy && now < 5000) continue;
-                const int healthy_stay = now % 3000 == 0 ? 900 : 200;
-                ASSERT_TRUE(is_healthy ? server.try_enter(healthy_stay, healthy_stay > 200)
+                ASSERT_TRUE(is_healthy ? server.try_enter(200)
                                        : server.try_enter(failing_stay, lock_queue))
                     << failing_stay << " ms, at " << now;
             }

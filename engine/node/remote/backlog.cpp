@@ -11,7 +11,7 @@ namespace {
 
 constexpr uint64_t kMissesForEachFinish = 3;
 constexpr uint64_t kExcessOfOverload = 8, kExcessOfRelapse = 4;
-constexpr uint32_t kStreakThatOvertakes = 8, kQueueOfHotKey = 4;
+constexpr uint32_t kStreakThatOvertakes = 8;
 // These two are shares of the time that callers wait. The second is added in each such time.
 constexpr double kFirstShare = 0.5, kGrowthOfShare = 0.04;
 // The growth of the overrun that shows an overload, as a multiple of the time that callers wait.
@@ -75,10 +75,12 @@ void Backlog::finish(const Ticket& ticket, Time now) {
     rate_ = rate_of(finished_ - ticket.finished_before, stay);
     const Duration work(1 / rate_), usual = usual_work_.value_or(work);
     usual_work_ = usual + kWeightOfLatestWork * (work - usual);
-    note_finish(ticket, now);
     if (stay >= slowest_ || now - slowest_at_ > kRecent * slowest_) {
+        const bool was_stuck = !overload_ && evidence_.misses > 0 && !has_finished_slowly(now);
         slowest_ = stay;
         slowest_at_ = now;
+        // A queue that was stuck has begun to move, and its earlier misses say nothing about that.
+        if (was_stuck && has_finished_slowly(now)) evidence_ = {};
     }
     if (overload_) overload_->patience = std::max(overload_->patience, stay);
 }
@@ -143,23 +145,11 @@ Backlog::Duration Backlog::work_at_most(Duration waited) const {
     return usual_work_ ? std::min(*usual_work_, std::max(waited, quickest_)) : waited;
 }
 
-void Backlog::note_finish(const Ticket& ticket, Time now) {
-    const bool was_stuck = !overload_ && evidence_.misses > 0 && !has_finished_slowly(now);
-    Finish& last = ticket.lock_queue >= kQueueOfHotKey ? last_at_hot_key_ : last_elsewhere_;
-    last = {now - ticket.arrived, now};
-    // A queue that was stuck has begun to move, and its earlier misses say nothing about that.
-    if (was_stuck && has_finished_slowly(now)) evidence_ = {};
-}
-
-// In an overloaded queue every stay is long. If a quick transaction follows a slow one, then that
-// one has only met something like a slow disk or a pause of the process.
+// A handler that is always slow shows no queue by that.
 bool Backlog::has_finished_slowly(Time now) const {
     const Duration wait = evidence_.mean_wait();
-    const auto is_slow = [&](const Finish& last) {
-        return last.stay >= std::max(wait / 2, 2 * quickest_) &&
-               now - last.at <= kRecent * std::max(wait, last.stay);
-    };
-    return is_slow(last_at_hot_key_) || is_slow(last_elsewhere_);
+    return slowest_ >= std::max(wait / 2, 2 * quickest_) &&
+           now - slowest_at_ <= kRecent * std::max(wait, slowest_);
 }
 
 bool Backlog::is_moving(Time now) const {

@@ -18,8 +18,7 @@
 //   2. The queue moves, and is not stuck behind a transaction in doubt or a failed service. The
 //      rate of arrivals alone is no sign of that, because retries multiply it during an outage.
 //      Any one of these is a sign:
-//      - The last transaction that finished was about as slow as the misses, and far slower than
-//        the quickest.
+//      - A transaction has recently finished about as late, and far later than the quickest.
 //      - The overrun of the handlers grows (overrun.hpp).
 //      - A lock is *swamped*: it passes from miss to miss, and more wait than it can serve in time.
 // From then on, the queue may be as long as it can be worked off within a share of the time that
@@ -101,10 +100,6 @@ class Backlog {
 
         Duration mean_wait() const { return waited / static_cast<double>(misses); }
     };
-    struct Finish {
-        Duration stay{};
-        Time at = {};
-    };
     // The transactions that have finished since the last miss or overtaking.
     struct Streak {
         uint32_t length = 0;
@@ -114,7 +109,6 @@ class Backlog {
     bool has_waited_long(const Ticket& ticket, Duration waited, Time now) const;
     void note_evidence(const Ticket& ticket, Duration waited, Time now);
     Duration work_at_most(Duration waited) const;
-    void note_finish(const Ticket& ticket, Time now);
     bool has_finished_slowly(Time now) const;
     bool is_moving(Time now) const;
     bool has_left_swamped_lock(const Ticket& ticket, Duration waited) const;
@@ -129,8 +123,6 @@ class Backlog {
     std::optional<Duration> usual_work_;  // A moving average of the inverse of that rate.
 
     Evidence evidence_;
-    // The last transaction from a hot key's queue has its own record, which other keys do not hide.
-    Finish last_at_hot_key_, last_elsewhere_;
     Overrun overrun_;
     Duration quickest_ = Duration::max() / 2;  // The shortest stay of a finished transaction.
     Duration slowest_{};                       // The longest recent stay of a finished transaction.
