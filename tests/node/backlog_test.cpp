@@ -368,6 +368,52 @@ TEST(Backlog, AnOutageOfAServiceThatIsAlwaysSlowIsNoOverload) {
     }
 }
 
+// The service behind seven in eight transactions fails at 5 s. One of the others is slow, before
+// the first miss or after it.
+TEST(Backlog, ASlowTransactionDoesNotMakeAnOutageAnOverload) {
+    for (const int slow_at : {3000, 5000, 5400, 9000})
+        for (const uint32_t lock_queue : {0U, 1U, 20U}) {
+            // A long queue for a lock right before the misses is a sign of overload.
+            if (lock_queue > 1 && slow_at < 9000) continue;
+            ParallelServer server;
+            for (int now = 0; now < 20'000; ++now) {
+                server.step();
+                if (now == slow_at) server.try_enter(700, lock_queue);
+                if (now % 25 != 0) continue;
+                const bool fails = now >= 5000 && now % 200 != 0;
+                ASSERT_TRUE(server.try_enter(fails ? kPatience : 50))
+                    << slow_at << ", " << lock_queue << ", at " << now;
+            }
+        }
+}
+
+TEST(Backlog, AServiceThatSlowsDownAndFailsDoesNotShutOutHealthyTransactions) {
+    ParallelServer server;
+    for (int now = 0; now < 20'000; ++now) {
+        server.step();
+        if (now % 25 != 0) continue;
+        const int stay = now % 200 == 0 ? 50 : std::clamp((now - 5000) / 2, 50, kPatience);
+        ASSERT_TRUE(server.try_enter(stay)) << now;
+    }
+}
+
+// Nothing finishes at first, so the refusals only replace timeouts.
+TEST(Backlog, RefusalsThatDoNotHelpEnd) {
+    for (const int healthy_from : {7000, 60'000}) {
+        ParallelServer server;
+        int last_refusal = 0;
+        for (int now = 0; now < 30'000; ++now) {
+            server.step();
+            if (now % 25 != 0) continue;
+            const bool is_healthy = now < 4000 || (now >= healthy_from && now % 200 == 0);
+            const int stay = is_healthy ? 50 : now < 5000 ? 700 : kPatience;
+            if (!server.try_enter(stay)) last_refusal = now;
+        }
+        EXPECT_GT(last_refusal, 0) << healthy_from;
+        EXPECT_LT(last_refusal, 11'000) << healthy_from;
+    }
+}
+
 TEST(Backlog, QuickTransactionsOnOtherKeysDoNotHideAHotKey) {
     ParallelServer server;
     for (int now = 0; now < 5000; ++now) {

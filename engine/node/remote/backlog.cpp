@@ -16,6 +16,11 @@ constexpr uint32_t kStreakThatOvertakes = 8;
 constexpr double kFirstShare = 0.5, kGrowthOfShare = 0.04;
 // The growth of the overrun that shows an overload, as a multiple of the time that callers wait.
 constexpr double kOverrunOfOverload = 1.5;
+// Either of these shows that a slow transaction has waited in a queue.
+constexpr double kOverrunOfQueue = 0.25;
+constexpr uint32_t kLongLockQueue = 4;
+// Parallel workers reorder neighbours. To pass a miss is to arrive later by this share of its wait.
+constexpr double kDistanceThatPasses = 0.25;
 // A lock is swamped at this multiple of its capacity, which leaves room for random arrivals.
 constexpr double kLoadThatSwamps = 1.5;
 constexpr double kWeightOfLatestWork = 0.125;
@@ -44,6 +49,11 @@ void Backlog::Overload::count_pass(uint32_t pass, Time now) {
     if (pass == 1) ++first_passes;
 }
 
+// Calls that a caller cancels together last no time, and are no evidence.
+bool Backlog::Evidence::has_lasted() const {
+    return std::min(excess, misses) >= kExcessOfOverload && latest - since >= mean_wait() / 2;
+}
+
 std::optional<Backlog::Ticket> Backlog::try_enter(Time now, Duration time_left, uint32_t pass) {
     if (overload_ && now >= overload_->until) overload_.reset();
     if (overload_ && pass == 1) {
@@ -67,6 +77,7 @@ void Backlog::finish(const Ticket& ticket, Time now) {
     evidence_.swamped = {};
     const Duration stay = now - ticket.arrived;
     quickest_ = std::min(quickest_, stay);
+    newest_arrival_ = std::max(newest_arrival_, ticket.arrived);
     if (ticket.number <= overtaken_) return;
     withdraw(ticket);
     streak_ = {streak_.length + 1, std::min(streak_.first_number, ticket.number)};
@@ -75,14 +86,18 @@ void Backlog::finish(const Ticket& ticket, Time now) {
     rate_ = rate_of(finished_ - ticket.finished_before, stay);
     const Duration work(1 / rate_), usual = usual_work_.value_or(work);
     usual_work_ = usual + kWeightOfLatestWork * (work - usual);
-    if (stay >= slowest_ || now - slowest_at_ > kRecent * slowest_) {
-        const bool was_stuck = !overload_ && evidence_.misses > 0 && !has_finished_slowly(now);
-        slowest_ = stay;
-        slowest_at_ = now;
-        // A queue that was stuck has begun to move, and its earlier misses say nothing about that.
-        if (was_stuck && has_finished_slowly(now)) evidence_ = {};
-    }
+    note_stay({stay, now, ticket.lock_queue});
     if (overload_) overload_->patience = std::max(overload_->patience, stay);
+}
+
+void Backlog::note_stay(const Finished& one) {
+    if (one.stay < slowest_.stay && one.ended - slowest_.ended <= kRecent * slowest_.stay) return;
+    const bool was_stuck = !overload_ && evidence_.misses > 0 && !has_finished_slowly(one.ended);
+    // Among the healthy transactions of an outage, a slow one is an accident.
+    if (was_stuck && evidence_.was_passed && evidence_.has_lasted()) return;
+    slowest_ = one;
+    // A queue that was stuck has begun to move, and its earlier misses say nothing about that.
+    if (was_stuck && has_finished_slowly(one.ended)) evidence_ = {};
 }
 
 void Backlog::miss(const Ticket& ticket, Time given_up, Time now) {
@@ -94,12 +109,19 @@ void Backlog::miss(const Ticket& ticket, Time given_up, Time now) {
     overrun_.add(given_up, now, work_at_most(waited));
     if (!has_waited_long(ticket, waited, now)) return;
     if (overload_ && now >= overload_->until) overload_.reset();
+    const bool was_limited = overload_ && ticket.arrived > overload_->began;
+    // The limit is judged by the transactions that it has admitted.
+    if (was_limited && evidence_.since <= overload_->began) evidence_ = {};
     note_evidence(ticket, waited, now);
-    if (!overload_) return consider_overload(now);
+    if (!overload_) {
+        if (evidence_.has_lasted() && is_moving(now)) begin_overload(now);
+        return;
+    }
+    if (was_limited && evidence_.has_lasted() && !is_moving(now)) return overload_.reset();
     overload_->patience = std::max(overload_->patience, waited);
     if (evidence_.excess < kExcessOfRelapse) return;
-    // The queue was limited when this one arrived, and the rate has promised too much.
-    if (ticket.arrived > overload_->began)
+    // The rate has promised too much.
+    if (was_limited)
         rate_ = std::min(rate_, rate_of(finished_ - ticket.finished_before + 1, waited));
     overload_->last_relapse = now;
     overload_->until = recent_until(now, overload_->patience_for_all_passes());
@@ -109,8 +131,8 @@ void Backlog::miss(const Ticket& ticket, Time given_up, Time now) {
 // only if it has waited as long as any caller does, and much longer than the work can take.
 bool Backlog::has_waited_long(const Ticket& ticket, Duration waited, Time now) const {
     if (waited + kRounding >= ticket.time_left) return true;
-    const bool is_known = now - slowest_at_ <= kRecent * slowest_;
-    return waited >= 2 * quickest_ && (!is_known || waited >= 0.75 * slowest_);
+    const bool is_known = now - slowest_.ended <= kRecent * slowest_.stay;
+    return waited >= 2 * quickest_ && (!is_known || waited >= 0.75 * slowest_.stay);
 }
 
 void Backlog::withdraw(const Ticket& ticket) {
@@ -129,6 +151,8 @@ void Backlog::note_evidence(const Ticket& ticket, Duration waited, Time now) {
     evidence_.excess += 1 + kMissesForEachFinish * (ticket.pass - 1);
     ++evidence_.misses;
     evidence_.waited += waited;
+    if (newest_arrival_ > ticket.arrived + kDistanceThatPasses * waited)
+        evidence_.was_passed = true;
     if (has_left_swamped_lock(ticket, waited)) evidence_.swamped.extend_to(now);
 }
 
@@ -148,25 +172,24 @@ Backlog::Duration Backlog::work_at_most(Duration waited) const {
 // A handler that is always slow shows no queue by that.
 bool Backlog::has_finished_slowly(Time now) const {
     const Duration wait = evidence_.mean_wait();
-    return slowest_ >= std::max(wait / 2, 2 * quickest_) &&
-           now - slowest_at_ <= kRecent * std::max(wait, slowest_);
+    return slowest_.stay >= std::max(wait / 2, 2 * quickest_) &&
+           now - slowest_.ended <= kRecent * std::max(wait, slowest_.stay);
 }
 
 bool Backlog::is_moving(Time now) const {
     const Duration wait = evidence_.mean_wait();
-    return has_finished_slowly(now) || overrun_.growth() > kOverrunOfOverload * wait ||
-           evidence_.swamped.length >= wait;
+    if (overrun_.growth() > kOverrunOfOverload * wait || evidence_.swamped.length >= wait)
+        return true;
+    const bool is_queue_seen =
+        slowest_.lock_queue >= kLongLockQueue || overrun_.growth() > kOverrunOfQueue * wait;
+    return has_finished_slowly(now) && (overload_ || is_queue_seen || !evidence_.was_passed);
 }
 
-// Calls that a caller cancels together last no time, and are no evidence.
-void Backlog::consider_overload(Time now) {
+void Backlog::begin_overload(Time now) {
     const Duration wait = evidence_.mean_wait();
-    const bool has_lasted = std::min(evidence_.excess, evidence_.misses) >= kExcessOfOverload &&
-                            now - evidence_.since >= wait / 2;
-    if (!has_lasted || !is_moving(now)) return;
     // With a rate of 0, one handler that hangs would keep every transaction out.
     rate_ = std::max(rate_, rate_of(1, wait));
-    const Duration patience = std::max(wait, slowest_);
+    const Duration patience = std::max(wait, slowest_.stay);
     overload_ = {.patience = patience,
                  .began = now,
                  .last_relapse = now,

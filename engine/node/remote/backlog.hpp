@@ -18,12 +18,15 @@
 //   2. The queue moves, and is not stuck behind a transaction in doubt or a failed service. The
 //      rate of arrivals alone is no sign of that, because retries multiply it during an outage.
 //      Any one of these is a sign:
-//      - A transaction has recently finished about as late, and far later than the quickest.
+//      - Shortly before the misses, a transaction finished about as late, and far later than the
+//        quickest. If later arrivals *pass* the misses, refusals would hit transactions that can
+//        finish. Then that one must have waited in a lock's long queue, or the overrun must grow.
 //      - The overrun of the handlers grows (overrun.hpp).
 //      - A lock is *swamped*: it passes from miss to miss, and more wait than it can serve in time.
 // From then on, the queue may be as long as it can be worked off within a share of the time that
 // callers wait (Little's law). That share grows until a *relapse* into such misses, so a node that
-// meets its deadlines stops refusing, whatever this class has measured.
+// meets its deadlines stops refusing, whatever this class has measured. The limit also ends if the
+// transactions that it has admitted show the first observation without the second.
 //
 // It has no thread and reads no clock. The caller guards it.
 #pragma once
@@ -97,8 +100,15 @@ class Backlog {
         Duration waited{};  // by all of them
         Time since = {}, latest = {};
         Period swamped = {};  // The misses at a swamped lock, since a transaction last finished.
+        bool was_passed = false;  // A much later arrival has finished before one of them.
 
         Duration mean_wait() const { return waited / static_cast<double>(misses); }
+        bool has_lasted() const;
+    };
+    struct Finished {
+        Duration stay{};
+        Time ended = {};
+        uint32_t lock_queue = 0;
     };
     // The transactions that have finished since the last miss or overtaking.
     struct Streak {
@@ -106,13 +116,14 @@ class Backlog {
         uint64_t first_number = UINT64_MAX;
     };
 
+    void note_stay(const Finished& one);
     bool has_waited_long(const Ticket& ticket, Duration waited, Time now) const;
     void note_evidence(const Ticket& ticket, Duration waited, Time now);
     Duration work_at_most(Duration waited) const;
     bool has_finished_slowly(Time now) const;
     bool is_moving(Time now) const;
     bool has_left_swamped_lock(const Ticket& ticket, Duration waited) const;
-    void consider_overload(Time now);
+    void begin_overload(Time now);
     void overtake_up_to(uint64_t number);
 
     uint64_t arrivals_ = 0, finished_ = 0;
@@ -125,8 +136,8 @@ class Backlog {
     Evidence evidence_;
     Overrun overrun_;
     Duration quickest_ = Duration::max() / 2;  // The shortest stay of a finished transaction.
-    Duration slowest_{};                       // The longest recent stay of a finished transaction.
-    Time slowest_at_;
+    Finished slowest_;                         // The recent one with the longest stay.
+    Time newest_arrival_;                      // That of any finished transaction.
     std::optional<Overload> overload_;
 };
 
