@@ -8,7 +8,7 @@ cinnabar_test(node SOURCES commit_test.cpp executor_test.cpp full_log_test.cpp p
                            timer_queue_test.cpp checkpoint_test.cpp shards_test.cpp
                            stress_test.cpp golden_records_test.cpp local_path_test.cpp
                            commit_async_test.cpp force_queue_test.cpp short_path_test.cpp
-                           backlog_test.cpp
+                           backlog_test.cpp overload_test.cpp
               LIBRARIES node rapidcheck UNOPTIMISED)
 if(NOT CINNABAR_SANITIZE)
     cinnabar_test(node_allocation SOURCES allocation_test.cpp ../log/failing_new.cpp

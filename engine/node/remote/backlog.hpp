@@ -55,6 +55,8 @@ class Backlog {
         // Its last wait for a lock began with this many writers waiting. It is 0 without a grant.
         uint32_t lock_queue = 0;
         Time lock_requested = {};
+
+        Time deadline() const { return arrived + std::chrono::round<Time::duration>(time_left); }
     };
     // A binding that rounds the time left may end a call so much before its deadline.
     static constexpr std::chrono::milliseconds kRounding{3};

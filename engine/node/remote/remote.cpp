@@ -27,11 +27,14 @@ void adopt_deadline(Branch& branch, Time now, std::chrono::milliseconds time_lef
     timers.set_deadline(branch.timers, now + time_left);
 }
 
+// The branch's timers cannot tell the deadline, because they forget one that has passed.
+void note_given_up(BacklogPlace& place, Time now) {
+    if (!place.given_up) place.given_up = std::min(now, place.ticket.deadline());
+}
+
 // A handler has returned.
-void note_if_missed(Branch& branch, Time now) {
-    BacklogPlace& place = branch.place;
-    if (!place.given_up && now + Backlog::kRounding >= branch.timers.deadline())
-        place.given_up = std::min(now, branch.timers.deadline());
+void note_if_missed(BacklogPlace& place, Time now) {
+    if (now + Backlog::kRounding >= place.ticket.deadline()) note_given_up(place, now);
     place.is_miss = place.given_up.has_value();
 }
 
@@ -238,7 +241,7 @@ void Remote::leave(const commit::CallTag& call, EarlyVote early, Services called
     const OnMemoryShortage waits(OnMemoryShortage::wait);
     ShardLock lock(to_.mutex.of(call.tid));
     Branch* const branch = to_.table.find_branch(call.tid);
-    if (branch != nullptr) note_if_missed(*branch, to_.executor.now());
+    if (branch != nullptr) note_if_missed(branch->place, to_.executor.now());
     if (branch != nullptr && branch->is_short()) {
         if (called != Services::elsewhere && peers_.is_connected(call.caller.node) &&
             leaf_path_.end_call(*branch, call.number, early, called, lock))
@@ -316,8 +319,8 @@ Actions Remote::accept(const NodeLife& from, const commit::Message& message, uin
     if (Branch* branch = to_.table.find_branch(tid)) {
         branch->count(message);
         const auto* const ended = std::get_if<commit::Ended>(&message);
-        if (ended != nullptr && ended->outcome == Outcome::aborted && !branch->place.given_up)
-            branch->place.given_up = std::min(to_.executor.now(), branch->timers.deadline());
+        if (ended != nullptr && ended->outcome == Outcome::aborted)
+            note_given_up(branch->place, to_.executor.now());
     }
     if (const auto* inquiry = std::get_if<commit::Inquiry>(&message))
         if (const auto ended = recall_outcome(*inquiry)) {
