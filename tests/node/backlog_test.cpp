@@ -39,7 +39,7 @@ class Simulation {
     explicit Simulation(const Server& simulated) : server(simulated) {}
 
     // Offers so many transactions a second, and returns the commits a second.
-    double run(double rate, int seconds) {
+    double run(double rate, double seconds) {
         const uint64_t before = commits;
         for (int step = 0; step < 1000 * seconds; ++step) {
             if (rate > 0) arrive(arrivals_of_step(rate / 1000));
@@ -188,6 +188,29 @@ TEST_P(Overload, NothingIsRefusedWhileDeadlinesAreMet) {
     EXPECT_EQ(simulation.refusals, 0U);
 }
 
+// The first transactions all finish at once, and later than any of the overload.
+TEST(Backlog, AnEarlierLeapOfTheStaysDoesNotHideAnOverload) {
+    Simulation simulation({.workers = 10, .work = 100});
+    simulation.arrive(10);
+    simulation.is_stalled = true;
+    simulation.run(0, 0.85);
+    simulation.is_stalled = false;
+    simulation.run(0, 0.2);
+    simulation.run(500, 10);
+    EXPECT_GE(simulation.run(500, 10), 0.8 * simulation.server.capacity());
+}
+
+// The slow transactions of the burst are about to be forgotten when the overload's misses begin.
+TEST(Backlog, AnEarlierBurstDoesNotHideAnOverloadOfAnUnfairMutex) {
+    for (int interval = 2000; interval < 4500; interval += 50) {
+        Simulation simulation({.finishes_dead_calls = true, .barging = 0.05, .is_steady = true});
+        simulation.arrive(48);
+        simulation.run(0, interval / 1000.0);
+        simulation.run(100, 3.5);
+        EXPECT_GT(simulation.refusals, 0U) << interval;
+    }
+}
+
 TEST(Backlog, FollowsACapacityThatFalls) {
     Simulation simulation({});
     simulation.run(100, 10);
@@ -284,11 +307,16 @@ class ParallelServer {
         for (; !is_paused && !ends_.empty() && ends_.begin()->first <= now_;
              ends_.erase(ends_.begin())) {
             const Backlog::Ticket& ticket = ends_.begin()->second;
-            if (now_ >= ticket.arrived + kDeadline)
-                backlog_.miss(ticket, ticket.arrived + kDeadline, now_);
+            if (now_ >= ticket.deadline())
+                backlog_.miss(ticket, ticket.deadline(), now_);
             else
                 backlog_.finish(ticket, now_);
         }
+    }
+    bool try_enter_job(int stay) {
+        const auto ticket = backlog_.try_enter(now_, 10 * kDeadline);
+        if (ticket) ends_.emplace(now_ + std::chrono::milliseconds(stay), *ticket);
+        return ticket.has_value();
     }
     bool try_enter(int stay, uint32_t lock_queue = 0, int before_lock = 0) {
         auto ticket = backlog_.try_enter(now_, kDeadline);
@@ -397,21 +425,73 @@ TEST(Backlog, AServiceThatSlowsDownAndFailsDoesNotShutOutHealthyTransactions) {
     }
 }
 
-// Nothing finishes at first, so the refusals only replace timeouts.
-TEST(Backlog, RefusalsThatDoNotHelpEnd) {
-    for (const int healthy_from : {7000, 60'000}) {
+// From 5 s on, about one transaction in seven is still in time.
+TEST(Backlog, AServiceThatTurnsSlowIsNoOverload) {
+    // A blocking handler goes on after its deadline.
+    for (const int stay_max : {kPatience, 2 * kPatience}) {
+        std::mt19937_64 random(test::seed());
+        std::uniform_int_distribution<int> slow(900, 1600);
         ParallelServer server;
-        int last_refusal = 0;
         for (int now = 0; now < 30'000; ++now) {
             server.step();
             if (now % 25 != 0) continue;
-            const bool is_healthy = now < 4000 || (now >= healthy_from && now % 200 == 0);
-            const int stay = is_healthy ? 50 : now < 5000 ? 700 : kPatience;
-            if (!server.try_enter(stay)) last_refusal = now;
+            ASSERT_TRUE(server.try_enter(now < 5000 ? 50 : std::min(slow(random), stay_max)))
+                << stay_max << ", at " << now;
         }
-        EXPECT_GT(last_refusal, 0) << healthy_from;
-        EXPECT_LT(last_refusal, 11'000) << healthy_from;
     }
+}
+
+// The tail reaches the deadline in small steps, but the transactions between them are quick.
+TEST(Backlog, ALongTailBeforeAnOutageIsNoOverload) {
+    ParallelServer server;
+    for (int now = 0; now < 10'000; ++now) {
+        server.step();
+        if (now % 25 != 0) continue;
+        const int stay = now >= 5000 ? kPatience : now % 200 == 0 ? 50 + now / 6 : 50;
+        ASSERT_TRUE(server.try_enter(stay)) << now;
+    }
+}
+
+// A report holds a lock twice, and only the first queue gets it in time.
+TEST(Backlog, ALockThatIsStuckAfterALongQueueIsNoOverload) {
+    ParallelServer server;
+    for (int now = 0; now < 10'000; ++now) {
+        server.step();
+        if (now == 4000) server.try_enter(700, 10);
+        if (now % 25 != 0) continue;
+        ASSERT_TRUE(server.try_enter(now >= 5000 && now % 200 != 0 ? kPatience : 50)) << now;
+    }
+}
+
+// The service slows down as steadily as a queue grows, and then fails or stays too slow for most.
+TEST(Backlog, RefusalsThatDoNotHelpEnd) {
+    for (const int stay_of_lucky : {50, 950, kPatience}) {
+        ParallelServer server;
+        int last_refusal = 0, admitted = 0;
+        for (int now = 0; now < 30'000; ++now) {
+            server.step();
+            if (now % 25 != 0) continue;
+            const bool is_lucky = now >= 7000 && admitted % 8 == 7;
+            if (server.try_enter(is_lucky ? stay_of_lucky : std::clamp(now - 4000, 50, kPatience)))
+                ++admitted;
+            else
+                last_refusal = now;
+        }
+        EXPECT_GT(last_refusal, 0) << stay_of_lucky;
+        EXPECT_LT(last_refusal, 11'000) << stay_of_lucky;
+    }
+}
+
+TEST(Backlog, ATransactionWithFarMoreTimeThanTheMissesIsNotRefused) {
+    ParallelServer server;
+    int refusals = 0;
+    for (int now = 0; now < 10'000; ++now) {
+        server.step();
+        const int stay = std::clamp(now - 4000, 50, kPatience);
+        if (now % 25 == 0) refusals += !server.try_enter(stay);
+        ASSERT_TRUE(now % 200 != 0 || server.try_enter_job(stay)) << now;
+    }
+    EXPECT_GT(refusals, 0);
 }
 
 TEST(Backlog, QuickTransactionsOnOtherKeysDoNotHideAHotKey) {

@@ -16,7 +16,7 @@ constexpr uint32_t kStreakThatOvertakes = 8;
 constexpr double kFirstShare = 0.5, kGrowthOfShare = 0.04;
 // The growth of the overrun that shows an overload, as a multiple of the time that callers wait.
 constexpr double kOverrunOfOverload = 1.5;
-// Either of these shows that a slow transaction has waited in a queue.
+// These two confirm that a slow transaction has waited in a queue.
 constexpr double kOverrunOfQueue = 0.25;
 constexpr uint32_t kLongLockQueue = 4;
 // Parallel workers reorder neighbours. To pass a miss is to arrive later by this share of its wait.
@@ -24,6 +24,10 @@ constexpr double kDistanceThatPasses = 0.25;
 // A lock is swamped at this multiple of its capacity, which leaves room for random arrivals.
 constexpr double kLoadThatSwamps = 1.5;
 constexpr double kWeightOfLatestWork = 0.125;
+// The misses of a relapse end when the queue has been worked off, which takes about one wait.
+constexpr double kWaitsThatRefute = 1.5;
+// A transaction with this multiple of the time that the misses had can outlast their queue.
+constexpr int kTimeThatSuffices = 2;
 // An observation is recent for so many times the wait that it concerns.
 constexpr int kRecent = 4;
 
@@ -54,9 +58,14 @@ bool Backlog::Evidence::has_lasted() const {
     return std::min(excess, misses) >= kExcessOfOverload && latest - since >= mean_wait() / 2;
 }
 
+bool Backlog::Evidence::refutes_limit(Duration patience) const {
+    return std::min(excess, misses) >= kExcessOfRelapse &&
+           latest - since >= kWaitsThatRefute * patience;
+}
+
 std::optional<Backlog::Ticket> Backlog::try_enter(Time now, Duration time_left, uint32_t pass) {
     if (overload_ && now >= overload_->until) overload_.reset();
-    if (overload_ && pass == 1) {
+    if (overload_ && pass == 1 && time_left <= kTimeThatSuffices * overload_->time_of_misses) {
         const Duration patience = overload_->patience_for_all_passes();
         const double share =
             kFirstShare + kGrowthOfShare * ((now - overload_->last_relapse) / patience);
@@ -77,7 +86,11 @@ void Backlog::finish(const Ticket& ticket, Time now) {
     evidence_.swamped = {};
     const Duration stay = now - ticket.arrived;
     quickest_ = std::min(quickest_, stay);
-    newest_arrival_ = std::max(newest_arrival_, ticket.arrived);
+    const bool is_in_order = ticket.number == overtaken_ + 1;
+    if (ticket.arrived >= newest_arrived_) {
+        newest_.add(stay, is_in_order);
+        newest_arrived_ = ticket.arrived;
+    }
     if (ticket.number <= overtaken_) return;
     withdraw(ticket);
     streak_ = {streak_.length + 1, std::min(streak_.first_number, ticket.number)};
@@ -86,18 +99,24 @@ void Backlog::finish(const Ticket& ticket, Time now) {
     rate_ = rate_of(finished_ - ticket.finished_before, stay);
     const Duration work(1 / rate_), usual = usual_work_.value_or(work);
     usual_work_ = usual + kWeightOfLatestWork * (work - usual);
-    note_stay({stay, now, ticket.lock_queue});
+    note_slowest(ticket, is_in_order, now);
     if (overload_) overload_->patience = std::max(overload_->patience, stay);
 }
 
-void Backlog::note_stay(const Finished& one) {
-    if (one.stay < slowest_.stay && one.ended - slowest_.ended <= kRecent * slowest_.stay) return;
-    const bool was_stuck = !overload_ && evidence_.misses > 0 && !has_finished_slowly(one.ended);
-    // Among the healthy transactions of an outage, a slow one is an accident.
+void Backlog::note_slowest(const Ticket& ticket, bool is_in_order, Time now) {
+    const Duration stay = now - ticket.arrived;
+    // An old stay yields to a similar one, lest it expire just after it has hidden a new ascent.
+    const bool renews = stay >= slowest_.stay() / 2 && now - slowest_at_ >= slowest_.stay();
+    if (stay < slowest_.stay() && !renews && is_slowest_recent(now)) return;
+    const bool was_stuck = !overload_ && evidence_.misses > 0 && !has_finished_slowly(now);
+    // Healthy transactions pass the misses of an outage. For as long as those misses last, a slow
+    // one among them is taken for an outlier.
     if (was_stuck && evidence_.was_passed && evidence_.has_lasted()) return;
-    slowest_ = one;
+    slowest_.add(stay, is_in_order);
+    slowest_at_ = now;
+    lock_queue_of_slowest_ = ticket.lock_queue;
     // A queue that was stuck has begun to move, and its earlier misses say nothing about that.
-    if (was_stuck && has_finished_slowly(one.ended)) evidence_ = {};
+    if (was_stuck && has_finished_slowly(now)) evidence_ = {};
 }
 
 void Backlog::miss(const Ticket& ticket, Time given_up, Time now) {
@@ -117,7 +136,13 @@ void Backlog::miss(const Ticket& ticket, Time given_up, Time now) {
         if (evidence_.has_lasted() && is_moving(now)) begin_overload(now);
         return;
     }
-    if (was_limited && evidence_.has_lasted() && !is_moving(now)) return overload_.reset();
+    if (was_limited && evidence_.refutes_limit(overload_->patience_for_all_passes())) {
+        slowest_.discount();
+        newest_.discount();
+        evidence_ = {};
+        return overload_.reset();
+    }
+    overload_->time_of_misses = std::max(overload_->time_of_misses, evidence_.time_of_misses);
     overload_->patience = std::max(overload_->patience, waited);
     if (evidence_.excess < kExcessOfRelapse) return;
     // The rate has promised too much.
@@ -131,8 +156,7 @@ void Backlog::miss(const Ticket& ticket, Time given_up, Time now) {
 // only if it has waited as long as any caller does, and much longer than the work can take.
 bool Backlog::has_waited_long(const Ticket& ticket, Duration waited, Time now) const {
     if (waited + kRounding >= ticket.time_left) return true;
-    const bool is_known = now - slowest_.ended <= kRecent * slowest_.stay;
-    return waited >= 2 * quickest_ && (!is_known || waited >= 0.75 * slowest_.stay);
+    return waited >= 2 * quickest_ && (!is_slowest_recent(now) || waited >= 0.75 * slowest_.stay());
 }
 
 void Backlog::withdraw(const Ticket& ticket) {
@@ -151,7 +175,11 @@ void Backlog::note_evidence(const Ticket& ticket, Duration waited, Time now) {
     evidence_.excess += 1 + kMissesForEachFinish * (ticket.pass - 1);
     ++evidence_.misses;
     evidence_.waited += waited;
-    if (newest_arrival_ > ticket.arrived + kDistanceThatPasses * waited)
+    const Duration earlier_passes = (ticket.pass - 1) * std::max(waited, slowest_.stay());
+    evidence_.time_of_misses =
+        std::max(evidence_.time_of_misses, earlier_passes + ticket.time_left);
+    if (ticket.lock_queue >= kLongLockQueue) evidence_.got_lock = true;
+    if (newest_arrived_ > ticket.arrived + kDistanceThatPasses * waited)
         evidence_.was_passed = true;
     if (has_left_swamped_lock(ticket, waited)) evidence_.swamped.extend_to(now);
 }
@@ -169,28 +197,34 @@ Backlog::Duration Backlog::work_at_most(Duration waited) const {
     return usual_work_ ? std::min(*usual_work_, std::max(waited, quickest_)) : waited;
 }
 
-// A handler that is always slow shows no queue by that.
+bool Backlog::is_slowest_recent(Time now, Duration wait) const {
+    return now - slowest_at_ <= kRecent * std::max(wait, slowest_.stay());
+}
+
+// If even the quickest transaction is slow, then a long stay is no sign of a queue.
 bool Backlog::has_finished_slowly(Time now) const {
     const Duration wait = evidence_.mean_wait();
-    return slowest_.stay >= std::max(wait / 2, 2 * quickest_) &&
-           now - slowest_.ended <= kRecent * std::max(wait, slowest_.stay);
+    return slowest_.stay() >= std::max(wait / 2, 2 * quickest_) && is_slowest_recent(now, wait);
 }
 
 bool Backlog::is_moving(Time now) const {
     const Duration wait = evidence_.mean_wait();
     if (overrun_.growth() > kOverrunOfOverload * wait || evidence_.swamped.length >= wait)
         return true;
-    const bool is_queue_seen =
-        slowest_.lock_queue >= kLongLockQueue || overrun_.growth() > kOverrunOfQueue * wait;
-    return has_finished_slowly(now) && (overload_ || is_queue_seen || !evidence_.was_passed);
+    if (!has_finished_slowly(now)) return false;
+    if (lock_queue_of_slowest_ >= kLongLockQueue && evidence_.got_lock) return true;
+    if (slowest_.is_steady() && overrun_.growth() > kOverrunOfQueue * wait) return true;
+    // Luck at a mutex ends the ascent of the newest. An earlier leap hides that of the slowest.
+    return newest_.stay() >= wait / 2 && (newest_.is_steady() || slowest_.is_steady());
 }
 
 void Backlog::begin_overload(Time now) {
     const Duration wait = evidence_.mean_wait();
     // With a rate of 0, one handler that hangs would keep every transaction out.
     rate_ = std::max(rate_, rate_of(1, wait));
-    const Duration patience = std::max(wait, slowest_.stay);
+    const Duration patience = std::max(wait, slowest_.stay());
     overload_ = {.patience = patience,
+                 .time_of_misses = evidence_.time_of_misses,
                  .began = now,
                  .last_relapse = now,
                  .until = recent_until(now, patience)};

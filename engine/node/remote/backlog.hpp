@@ -18,15 +18,17 @@
 //   2. The queue moves, and is not stuck behind a transaction in doubt or a failed service. The
 //      rate of arrivals alone is no sign of that, because retries multiply it during an outage.
 //      Any one of these is a sign:
-//      - Shortly before the misses, a transaction finished about as late, and far later than the
-//        quickest. If later arrivals *pass* the misses, refusals would hit transactions that can
-//        finish. Then that one must have waited in a lock's long queue, or the overrun must grow.
+//      - The stays have grown steadily to about the time that callers wait (ascent.hpp), and the
+//        newest finished transaction was that slow. So no healthy ones *pass* the misses.
+//      - The stays have grown like that, and the overrun has begun to grow too.
+//      - A transaction has recently finished about as late, after a long queue for a lock, and
+//        misses have got a lock after such a queue too.
 //      - The overrun of the handlers grows (overrun.hpp).
 //      - A lock is *swamped*: it passes from miss to miss, and more wait than it can serve in time.
 // From then on, the queue may be as long as it can be worked off within a share of the time that
 // callers wait (Little's law). That share grows until a *relapse* into such misses, so a node that
 // meets its deadlines stops refusing, whatever this class has measured. The limit also ends if the
-// transactions that it has admitted show the first observation without the second.
+// transactions that it has admitted keep missing. It spares those with far more time than any miss.
 //
 // It has no thread and reads no clock. The caller guards it.
 #pragma once
@@ -37,6 +39,7 @@
 #include <optional>
 #include <set>
 
+#include "node/remote/ascent.hpp"
 #include "node/remote/overrun.hpp"
 
 namespace cinnabar::node {
@@ -75,7 +78,8 @@ class Backlog {
   private:
     // This exists while the queue is limited.
     struct Overload {
-        Duration patience{};  // So long do callers wait for one pass at most.
+        Duration patience{};        // The longest time that callers wait for one pass.
+        Duration time_of_misses{};  // The most time that a miss had for all its passes.
         Time began, last_relapse;
         Time until;  // It ends then, unless there is another relapse or refusal.
         double passes = 0, first_passes = 0;  // Older ones count less.
@@ -99,18 +103,16 @@ class Backlog {
     struct Evidence {
         uint64_t excess = 0;  // The earlier passes of a miss count as if they had not finished.
         uint64_t misses = 0;
-        Duration waited{};  // by all of them
+        Duration waited{};          // by all of them
+        Duration time_of_misses{};  // See Overload.
         Time since = {}, latest = {};
         Period swamped = {};  // The misses at a swamped lock, since a transaction last finished.
         bool was_passed = false;  // A much later arrival has finished before one of them.
+        bool got_lock = false;    // One of them has got a lock after a long queue.
 
         Duration mean_wait() const { return waited / static_cast<double>(misses); }
         bool has_lasted() const;
-    };
-    struct Finished {
-        Duration stay{};
-        Time ended = {};
-        uint32_t lock_queue = 0;
+        bool refutes_limit(Duration patience) const;
     };
     // The transactions that have finished since the last miss or overtaking.
     struct Streak {
@@ -118,10 +120,11 @@ class Backlog {
         uint64_t first_number = UINT64_MAX;
     };
 
-    void note_stay(const Finished& one);
+    void note_slowest(const Ticket& ticket, bool is_in_order, Time now);
     bool has_waited_long(const Ticket& ticket, Duration waited, Time now) const;
     void note_evidence(const Ticket& ticket, Duration waited, Time now);
     Duration work_at_most(Duration waited) const;
+    bool is_slowest_recent(Time now, Duration wait = {}) const;
     bool has_finished_slowly(Time now) const;
     bool is_moving(Time now) const;
     bool has_left_swamped_lock(const Ticket& ticket, Duration waited) const;
@@ -138,8 +141,11 @@ class Backlog {
     Evidence evidence_;
     Overrun overrun_;
     Duration quickest_ = Duration::max() / 2;  // The shortest stay of a finished transaction.
-    Finished slowest_;                         // The recent one with the longest stay.
-    Time newest_arrival_;                      // That of any finished transaction.
+    Ascent slowest_;                           // It ends with the longest recent stay.
+    Time slowest_at_;
+    uint32_t lock_queue_of_slowest_ = 0;
+    Ascent newest_;  // It ends with the finished transaction that arrived last.
+    Time newest_arrived_;
     std::optional<Overload> overload_;
 };
 
