@@ -211,6 +211,14 @@ TEST(Backlog, AnEarlierBurstDoesNotHideAnOverloadOfAnUnfairMutex) {
     }
 }
 
+TEST(Backlog, SparedTransactionsThatMissAreLimitedToo) {
+    Simulation simulation({});
+    simulation.run(100, 10);
+    simulation.server.deadline = 60'000;
+    simulation.run(100, 10);
+    EXPECT_GE(simulation.run(100, 30), 0.8 * simulation.server.capacity());
+}
+
 TEST(Backlog, FollowsACapacityThatFalls) {
     Simulation simulation({});
     simulation.run(100, 10);
@@ -465,21 +473,25 @@ TEST(Backlog, ALockThatIsStuckAfterALongQueueIsNoOverload) {
 
 // The service slows down as steadily as a queue grows, and then fails or stays too slow for most.
 TEST(Backlog, RefusalsThatDoNotHelpEnd) {
-    for (const int stay_of_lucky : {50, 950, kPatience}) {
-        ParallelServer server;
-        int last_refusal = 0, admitted = 0;
-        for (int now = 0; now < 30'000; ++now) {
-            server.step();
-            if (now % 25 != 0) continue;
-            const bool is_lucky = now >= 7000 && admitted % 8 == 7;
-            if (server.try_enter(is_lucky ? stay_of_lucky : std::clamp(now - 4000, 50, kPatience)))
-                ++admitted;
-            else
-                last_refusal = now;
+    for (const int stay_of_lucky : {50, 950, kPatience})
+        for (const int stay_of_job : {0, 2000, 9000}) {
+            ParallelServer server;
+            int last_refusal = 0, admitted = 0;
+            for (int now = 0; now < 30'000; ++now) {
+                server.step();
+                if (stay_of_job > 0 && now >= 5000 && now % 400 == 0)
+                    server.try_enter_job(stay_of_job);
+                if (now % 25 != 0) continue;
+                const bool is_lucky = now >= 7000 && admitted % 8 == 7;
+                if (server.try_enter(is_lucky ? stay_of_lucky
+                                              : std::clamp(now - 4000, 50, kPatience)))
+                    ++admitted;
+                else
+                    last_refusal = now;
+            }
+            EXPECT_GT(last_refusal, 0) << stay_of_lucky << ", " << stay_of_job;
+            EXPECT_LT(last_refusal, 13'000) << stay_of_lucky << ", " << stay_of_job;
         }
-        EXPECT_GT(last_refusal, 0) << stay_of_lucky;
-        EXPECT_LT(last_refusal, 11'000) << stay_of_lucky;
-    }
 }
 
 TEST(Backlog, ATransactionWithFarMoreTimeThanTheMissesIsNotRefused) {
@@ -494,17 +506,20 @@ TEST(Backlog, ATransactionWithFarMoreTimeThanTheMissesIsNotRefused) {
     EXPECT_GT(refusals, 0);
 }
 
-TEST(Backlog, QuickTransactionsOnOtherKeysDoNotHideAHotKey) {
-    ParallelServer server;
-    for (int now = 0; now < 5000; ++now) {
-        server.step();
-        // The hot key serves 50 a second of the 250 that arrive.
-        if (now % 4 == 0 && !server.try_enter(std::min(20 + 4 * now, kPatience),
-                                              static_cast<uint32_t>(std::min(now / 5, 250))))
-            return;
-        if (now % 40 == 0 && !server.try_enter(1)) return;
+// The hot key serves 50 a second of the 250 that arrive.
+TEST(Backlog, AHotKeyIsLimitedOnlyIfNoTransactionOnOtherKeysWouldBeRefused) {
+    for (const bool has_other_keys : {false, true}) {
+        ParallelServer server;
+        int refusals = 0;
+        for (int now = 0; now < 5000; ++now) {
+            server.step();
+            const auto writers = static_cast<uint32_t>(std::min(now / 5, 250));
+            if (now % 4 == 0)
+                refusals += !server.try_enter(std::min(20 + 4 * now, kPatience), writers);
+            if (has_other_keys && now % 40 == 0) refusals += !server.try_enter(1);
+        }
+        EXPECT_EQ(refusals == 0, has_other_keys);
     }
-    FAIL() << "nothing was refused";
 }
 
 TEST(Backlog, AQueueThatIsStuckIsNoOverload) {

@@ -19,15 +19,16 @@ constexpr double kOverrunOfOverload = 1.5;
 // These two confirm that a slow transaction has waited in a queue.
 constexpr double kOverrunOfQueue = 0.25;
 constexpr uint32_t kLongLockQueue = 4;
-// Parallel workers reorder neighbours. To pass a miss is to arrive later by this share of its wait.
-constexpr double kDistanceThatPasses = 0.25;
+// Parallel workers reorder neighbours. To bypass a miss is to arrive later by this share of its
+// wait.
+constexpr double kDistanceThatBypasses = 0.25;
 // A lock is swamped at this multiple of its capacity, which leaves room for random arrivals.
 constexpr double kLoadThatSwamps = 1.5;
 constexpr double kWeightOfLatestWork = 0.125;
 // The misses of a relapse end when the queue has been worked off, which takes about one wait.
 constexpr double kWaitsThatRefute = 1.5;
 // A transaction with this multiple of the time that the misses had can outlast their queue.
-constexpr int kTimeThatSuffices = 2;
+constexpr double kTimeThatSuffices = 1.25;
 // An observation is recent for so many times the wait that it concerns.
 constexpr int kRecent = 4;
 
@@ -65,21 +66,31 @@ bool Backlog::Evidence::refutes_limit(Duration patience) const {
 
 std::optional<Backlog::Ticket> Backlog::try_enter(Time now, Duration time_left, uint32_t pass) {
     if (overload_ && now >= overload_->until) overload_.reset();
-    if (overload_ && pass == 1 && time_left <= kTimeThatSuffices * overload_->time_of_misses) {
-        const Duration patience = overload_->patience_for_all_passes();
-        const double share =
-            kFirstShare + kGrowthOfShare * ((now - overload_->last_relapse) / patience);
-        const Duration wait = share * std::min(time_left, patience) / overload_->mean_passes();
-        if (static_cast<double>(queue_length()) > rate_ * wait.count()) {
-            overload_->until = recent_until(now, patience);
+    if (overload_) {
+        if (time_left > kTimeThatSuffices * overload_->time_of_misses)
+            return Ticket{0, finished_, now, time_left, pass};
+        if (pass == 1 && !is_within_limit(now, time_left)) {
+            overload_->until = recent_until(now, overload_->patience_for_all_passes());
             return {};
         }
+        overload_->last_admission = now;
+        overload_->count_pass(pass, now);
     }
-    if (overload_) overload_->count_pass(pass, now);
     return Ticket{++arrivals_, finished_, now, time_left, pass};
 }
 
+bool Backlog::is_within_limit(Time now, Duration time_left) const {
+    // Transactions that hang must not keep all others out, since only those can refute the limit.
+    if (now - overload_->last_admission >= overload_->patience) return true;
+    const Duration patience = overload_->patience_for_all_passes();
+    const double share =
+        kFirstShare + kGrowthOfShare * ((now - overload_->last_relapse) / patience);
+    const Duration wait = share * std::min(time_left, patience) / overload_->mean_passes();
+    return static_cast<double>(queue_length()) <= rate_ * wait.count();
+}
+
 void Backlog::finish(const Ticket& ticket, Time now) {
+    if (ticket.number == 0) return;
     ++finished_;
     evidence_.excess -= std::min(evidence_.excess, kMissesForEachFinish);
     if (evidence_.excess == 0) evidence_ = {};
@@ -109,9 +120,9 @@ void Backlog::note_slowest(const Ticket& ticket, bool is_in_order, Time now) {
     const bool renews = stay >= slowest_.stay() / 2 && now - slowest_at_ >= slowest_.stay();
     if (stay < slowest_.stay() && !renews && is_slowest_recent(now)) return;
     const bool was_stuck = !overload_ && evidence_.misses > 0 && !has_finished_slowly(now);
-    // Healthy transactions pass the misses of an outage. For as long as those misses last, a slow
+    // Healthy transactions bypass the misses of an outage. For as long as those misses last, a slow
     // one among them is taken for an outlier.
-    if (was_stuck && evidence_.was_passed && evidence_.has_lasted()) return;
+    if (was_stuck && evidence_.was_bypassed && evidence_.has_lasted()) return;
     slowest_.add(stay, is_in_order);
     slowest_at_ = now;
     lock_queue_of_slowest_ = ticket.lock_queue;
@@ -120,6 +131,11 @@ void Backlog::note_slowest(const Ticket& ticket, bool is_in_order, Time now) {
 }
 
 void Backlog::miss(const Ticket& ticket, Time given_up, Time now) {
+    if (ticket.number == 0) {
+        if (overload_ && has_waited_long(ticket, given_up - ticket.arrived, now))
+            overload_->time_of_misses = std::max(overload_->time_of_misses, ticket.time_left);
+        return;
+    }
     streak_ = {};
     if (ticket.number <= overtaken_) return;
     withdraw(ticket);
@@ -160,7 +176,7 @@ bool Backlog::has_waited_long(const Ticket& ticket, Duration waited, Time now) c
 }
 
 void Backlog::withdraw(const Ticket& ticket) {
-    CNB_CHECK(ticket.number != 0 && ticket.number <= arrivals_, {"ticket", ticket.number});
+    CNB_CHECK(ticket.number <= arrivals_, {"ticket", ticket.number});
     if (ticket.number == overtaken_ + 1)
         overtake_up_to(ticket.number);
     else if (ticket.number > overtaken_)
@@ -179,8 +195,8 @@ void Backlog::note_evidence(const Ticket& ticket, Duration waited, Time now) {
     evidence_.time_of_misses =
         std::max(evidence_.time_of_misses, earlier_passes + ticket.time_left);
     if (ticket.lock_queue >= kLongLockQueue) evidence_.got_lock = true;
-    if (newest_arrived_ > ticket.arrived + kDistanceThatPasses * waited)
-        evidence_.was_passed = true;
+    if (newest_arrived_ > ticket.arrived + kDistanceThatBypasses * waited)
+        evidence_.was_bypassed = true;
     if (has_left_swamped_lock(ticket, waited)) evidence_.swamped.extend_to(now);
 }
 
@@ -212,21 +228,22 @@ bool Backlog::is_moving(Time now) const {
     if (overrun_.growth() > kOverrunOfOverload * wait || evidence_.swamped.length >= wait)
         return true;
     if (!has_finished_slowly(now)) return false;
-    if (lock_queue_of_slowest_ >= kLongLockQueue && evidence_.got_lock) return true;
+    if (lock_queue_of_slowest_ >= kLongLockQueue && evidence_.got_lock && !evidence_.was_bypassed)
+        return true;
     if (slowest_.is_steady() && overrun_.growth() > kOverrunOfQueue * wait) return true;
-    // Luck at a mutex ends the ascent of the newest. An earlier leap hides that of the slowest.
+    // Each series can miss a queue. An unfair mutex lets some of the newest finish quickly, and the
+    // slowest may still be an earlier outlier.
     return newest_.stay() >= wait / 2 && (newest_.is_steady() || slowest_.is_steady());
 }
 
 void Backlog::begin_overload(Time now) {
     const Duration wait = evidence_.mean_wait();
-    // With a rate of 0, one handler that hangs would keep every transaction out.
-    rate_ = std::max(rate_, rate_of(1, wait));
     const Duration patience = std::max(wait, slowest_.stay());
     overload_ = {.patience = patience,
                  .time_of_misses = evidence_.time_of_misses,
                  .began = now,
                  .last_relapse = now,
+                 .last_admission = now,
                  .until = recent_until(now, patience)};
 }
 

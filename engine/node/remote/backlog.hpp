@@ -19,16 +19,18 @@
 //      rate of arrivals alone is no sign of that, because retries multiply it during an outage.
 //      Any one of these is a sign:
 //      - The stays have grown steadily to about the time that callers wait (ascent.hpp), and the
-//        newest finished transaction was that slow. So no healthy ones *pass* the misses.
+//        newest finished transaction was that slow too. If it was quick, it has *bypassed* the
+//        queue, and refusals would hit transactions that can finish.
 //      - The stays have grown like that, and the overrun has begun to grow too.
-//      - A transaction has recently finished about as late, after a long queue for a lock, and
-//        misses have got a lock after such a queue too.
+//      - A transaction has recently finished about as late, after a long queue for a lock. Misses
+//        have got a lock after such a queue too, and nothing has bypassed them.
 //      - The overrun of the handlers grows (overrun.hpp).
 //      - A lock is *swamped*: it passes from miss to miss, and more wait than it can serve in time.
 // From then on, the queue may be as long as it can be worked off within a share of the time that
 // callers wait (Little's law). That share grows until a *relapse* into such misses, so a node that
 // meets its deadlines stops refusing, whatever this class has measured. The limit also ends if the
-// transactions that it has admitted keep missing. It spares those with far more time than any miss.
+// transactions that it has admitted keep missing. A transaction with clearly more time than any
+// miss is *spared*: it is neither refused nor part of the queue.
 //
 // It has no thread and reads no clock. The caller guards it.
 #pragma once
@@ -50,7 +52,7 @@ class Backlog {
     using Duration = std::chrono::duration<double>;
 
     struct Ticket {
-        uint64_t number = 0;
+        uint64_t number = 0;  // It is 0 for a spared transaction.
         uint64_t finished_before = 0;
         Time arrived = {};
         Duration time_left{};
@@ -80,7 +82,7 @@ class Backlog {
     struct Overload {
         Duration patience{};        // The longest time that callers wait for one pass.
         Duration time_of_misses{};  // The most time that a miss had for all its passes.
-        Time began, last_relapse;
+        Time began, last_relapse, last_admission;
         Time until;  // It ends then, unless there is another relapse or refusal.
         double passes = 0, first_passes = 0;  // Older ones count less.
         Time next_halving = {};
@@ -107,8 +109,8 @@ class Backlog {
         Duration time_of_misses{};  // See Overload.
         Time since = {}, latest = {};
         Period swamped = {};  // The misses at a swamped lock, since a transaction last finished.
-        bool was_passed = false;  // A much later arrival has finished before one of them.
-        bool got_lock = false;    // One of them has got a lock after a long queue.
+        bool was_bypassed = false;  // A much later arrival has finished before one of them.
+        bool got_lock = false;      // One of them has got a lock after a long queue.
 
         Duration mean_wait() const { return waited / static_cast<double>(misses); }
         bool has_lasted() const;
@@ -120,6 +122,7 @@ class Backlog {
         uint64_t first_number = UINT64_MAX;
     };
 
+    bool is_within_limit(Time now, Duration time_left) const;
     void note_slowest(const Ticket& ticket, bool is_in_order, Time now);
     bool has_waited_long(const Ticket& ticket, Duration waited, Time now) const;
     void note_evidence(const Ticket& ticket, Duration waited, Time now);
