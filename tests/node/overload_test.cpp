@@ -26,8 +26,8 @@ TEST_P(MissedDeadlines, CountEvenIfTheTimerFiresBeforeTheHandlerReturns) {
         return Call{{{kPeer, ++sequence}, kPeer, manager->life(), 1, kPeer}, kDeadline};
     };
 
-    // The slow one shows that the queue moves.
-    for (const milliseconds stay : {kInterval, kDeadline - kInterval}) {
+    // These ever slower transactions show that the queue moves.
+    for (milliseconds stay = kInterval; stay < kDeadline; stay += kInterval) {
         const Call call = next_call();
         must(remote.admit(call, "work"));
         executor.advance(stay);
