@@ -215,7 +215,10 @@ TEST(Backlog, SparedTransactionsThatMissAreLimitedToo) {
     Simulation simulation({});
     simulation.run(100, 10);
     simulation.server.deadline = 60'000;
-    simulation.run(100, 10);
+    const uint64_t refusals = simulation.refusals;
+    simulation.run(100, 3);  // The first limit has not expired yet.
+    EXPECT_GT(simulation.refusals, refusals);
+    simulation.run(100, 7);
     EXPECT_GE(simulation.run(100, 30), 0.8 * simulation.server.capacity());
 }
 
@@ -462,12 +465,28 @@ TEST(Backlog, ALongTailBeforeAnOutageIsNoOverload) {
 
 // A report holds a lock twice, and only the first queue gets it in time.
 TEST(Backlog, ALockThatIsStuckAfterALongQueueIsNoOverload) {
+    for (const bool has_other_keys : {false, true}) {
+        ParallelServer server;
+        for (int now = 0; now < 10'000; ++now) {
+            server.step();
+            if (now == 4000) server.try_enter(700, 10);
+            // Quick ones beside it would overtake it, and it would not count.
+            if (now % 25 != 0 || (now >= 4000 && now < 4700)) continue;
+            const bool is_stuck = now >= 5000 && !(has_other_keys && now % 200 == 0);
+            ASSERT_TRUE(server.try_enter(is_stuck ? kPatience : 50)) << now;
+        }
+    }
+}
+
+// The holders of a lock wait for a failed service. An earlier outlier had not waited for a lock.
+TEST(Backlog, AnOutlierBeforeAnOutageBehindALockIsNoOverload) {
     ParallelServer server;
     for (int now = 0; now < 10'000; ++now) {
         server.step();
-        if (now == 4000) server.try_enter(700, 10);
-        if (now % 25 != 0) continue;
-        ASSERT_TRUE(server.try_enter(now >= 5000 && now % 200 != 0 ? kPatience : 50)) << now;
+        if (now == 4000) server.try_enter(700);
+        // Quick ones beside it would overtake it, and it would not count.
+        if (now % 25 != 0 || (now >= 4000 && now < 4700)) continue;
+        ASSERT_TRUE(now >= 5000 ? server.try_enter(kPatience, 10) : server.try_enter(20)) << now;
     }
 }
 
