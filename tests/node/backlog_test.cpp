@@ -513,6 +513,25 @@ TEST(Backlog, RefusalsThatDoNotHelpEnd) {
         }
 }
 
+// The jobs go on finishing, ever more slowly, and the service recovers at 15 s.
+TEST(Backlog, SlowJobsDoNotProlongRefusalsThatDoNotHelp) {
+    const auto last_refusal = [](int stay_max, bool has_jobs) {
+        ParallelServer server;
+        int last = 0;
+        for (int now = 0; now < 20'000; ++now) {
+            server.step();
+            const int stay = now < 15'000 ? std::clamp((now - 2000) / 2, 50, 6000) : 50;
+            if (has_jobs && now % 700 == 0) server.try_enter_job(stay);
+            if (now % 25 == 0 && !server.try_enter(std::min(stay, stay_max))) last = now;
+        }
+        return last;
+    };
+    // A blocking handler goes on after its deadline.
+    for (const int stay_max : {kPatience, 6 * kPatience})
+        EXPECT_LT(last_refusal(stay_max, true), last_refusal(stay_max, false) + kPatience)
+            << stay_max;
+}
+
 TEST(Backlog, ATransactionWithFarMoreTimeThanTheMissesIsNotRefused) {
     ParallelServer server;
     int refusals = 0;

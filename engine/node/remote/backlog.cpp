@@ -96,6 +96,7 @@ void Backlog::finish(const Ticket& ticket, Time now) {
     if (evidence_.excess == 0) evidence_ = {};
     evidence_.swamped = {};
     const Duration stay = now - ticket.arrived;
+    if (has_outlasted_misses(stay)) return withdraw(ticket);
     quickest_ = std::min(quickest_, stay);
     const bool is_in_order = ticket.number == overtaken_ + 1;
     if (ticket.arrived >= newest_arrived_) {
@@ -112,6 +113,12 @@ void Backlog::finish(const Ticket& ticket, Time now) {
     usual_work_ = usual + kWeightOfLatestWork * (work - usual);
     note_slowest(ticket, is_in_order, now);
     if (overload_) overload_->patience = std::max(overload_->patience, stay);
+}
+
+// The stay of a patient transaction says nothing about a queue that the others leave much earlier.
+bool Backlog::has_outlasted_misses(Duration stay) const {
+    if (overload_) return stay > kTimeThatSuffices * overload_->time_of_misses;
+    return evidence_.misses > 0 && stay > kTimeThatSuffices * evidence_.time_of_misses;
 }
 
 void Backlog::note_slowest(const Ticket& ticket, bool is_in_order, Time now) {

@@ -123,6 +123,7 @@ class Backlog {
     };
 
     bool is_within_limit(Time now, Duration time_left) const;
+    bool has_outlasted_misses(Duration stay) const;
     void note_slowest(const Ticket& ticket, bool is_in_order, Time now);
     bool has_waited_long(const Ticket& ticket, Duration waited, Time now) const;
     void note_evidence(const Ticket& ticket, Duration waited, Time now);
