@@ -2,6 +2,7 @@
 // that ipc/core includes, so it must include no other. tests/layering checks both.
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <cstdint>
 #include <vector>
@@ -26,7 +27,14 @@ struct Call {
     // The same as `time_left`, on this node's clock. It is not carried.
     std::chrono::steady_clock::time_point deadline = {};
     OccupiedThreads occupied = {};
+    std::chrono::milliseconds timeout{0};  // Until the caller gives up, or 0 if that is unknown.
 };
+
+// A timeout that has passed already is still known.
+inline std::chrono::milliseconds timeout_of(std::chrono::nanoseconds time_left) {
+    return std::max(std::chrono::ceil<std::chrono::milliseconds>(time_left),
+                    std::chrono::milliseconds(1));
+}
 
 struct OutgoingMessage {
     NodeId to;

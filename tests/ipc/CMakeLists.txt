@@ -50,7 +50,7 @@ target_include_directories(cinnabar_branches INTERFACE
 cinnabar_test(ipc SOURCES calls_test.cpp clients_test.cpp fuzz_test.cpp handshake_test.cpp
                           peers_test.cpp relay_test.cpp settings_test.cpp trust_test.cpp
                           ways_test.cpp duplicate_id_test.cpp hand_over_test.cpp deadlock_test.cpp
-                          grpc_turns_test.cpp
+                          grpc_turns_test.cpp overload_test.cpp
               LIBRARIES ipc services cinnabar_branches cinnabar_ipc_proto cinnabar_reflected_proto
               UNOPTIMISED)
 

@@ -152,6 +152,10 @@ class ServerCall final : public Interceptor {
         const auto call = calls_.host_.read_tag(stated, identity_of(other.get()));
         if (!call) return fail(call.error());
         call_ = *call;
+        // gRPC carries a call's timeout by itself.
+        if (const auto end = context_.deadline();
+            end != std::chrono::system_clock::time_point::max())
+            call_.call.timeout = node::timeout_of(end - std::chrono::system_clock::now());
         // The client of a stream may wait for another call before it lets the stream end.
         const bool takes_turns = info_.type() == ServerRpcInfo::Type::UNARY;
         return calls_.host_.admit(call_, method(), takes_turns).map([&](auto handler) {

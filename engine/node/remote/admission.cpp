@@ -23,12 +23,12 @@ std::optional<Admission::Rejection> Admission::try_open(NodeId client, const Fir
                              " transactions open at node " + text_of(self_) +
                              ", which is the limit: end one first"};
     if (Backlog* const backlog = backlog_of(call.method)) {
-        const auto ticket = backlog->try_enter(call.now, call.time_left, call.number);
+        const auto ticket = backlog->try_enter(call.now, call.time_left, call.number, call.timeout);
         if (!ticket)
             return Rejection{Refused::overload, Errc::aborted,
                              "node " + text_of(self_) + " is overloaded with calls of " +
                                  in_quotes(std::string(call.method)) +
-                                 ", and a new transaction would not end in time" +
+                                 ": most recent transactions have not ended in time" +
                                  std::string(kRetryCanHelp)};
         place = {backlog, *ticket};
     }

@@ -49,6 +49,7 @@ class Admission {
         Backlog::Time now;
         std::chrono::milliseconds time_left;
         uint32_t number = 1;  // It is higher if the earlier calls have left nothing here.
+        std::chrono::milliseconds timeout{0};  // See Call.
     };
     // Counts another open transaction of the client, or returns why it may not have one.
     std::optional<Rejection> try_open(NodeId client, const FirstCall& call, BacklogPlace& place);

@@ -64,11 +64,13 @@ bool Backlog::Evidence::refutes_limit(Duration patience) const {
            latest - since >= kWaitsThatRefute * patience;
 }
 
-std::optional<Backlog::Ticket> Backlog::try_enter(Time now, Duration time_left, uint32_t pass) {
+std::optional<Backlog::Ticket> Backlog::try_enter(Time now, Duration time_left, uint32_t pass,
+                                                  Duration timeout) {
+    const Duration time_of_call = timeout == Duration{} ? time_left : std::min(timeout, time_left);
     if (overload_ && now >= overload_->until) overload_.reset();
     if (overload_) {
-        if (time_left > kTimeThatSuffices * overload_->time_of_misses)
-            return Ticket{0, finished_, now, time_left, pass};
+        if (time_of_call > kTimeThatSuffices * overload_->time_of_misses)
+            return Ticket{0, finished_, now, time_left, pass, time_of_call};
         if (pass == 1 && !is_within_limit(now, time_left)) {
             overload_->until = recent_until(now, overload_->patience_for_all_passes());
             return {};
@@ -76,7 +78,7 @@ std::optional<Backlog::Ticket> Backlog::try_enter(Time now, Duration time_left, 
         overload_->last_admission = now;
         overload_->count_pass(pass, now);
     }
-    return Ticket{++arrivals_, finished_, now, time_left, pass};
+    return Ticket{++arrivals_, finished_, now, time_left, pass, time_of_call};
 }
 
 bool Backlog::is_within_limit(Time now, Duration time_left) const {
@@ -138,15 +140,16 @@ void Backlog::note_slowest(const Ticket& ticket, bool is_in_order, Time now) {
 }
 
 void Backlog::miss(const Ticket& ticket, Time given_up, Time now) {
+    const Duration waited = given_up - ticket.arrived;
     if (ticket.number == 0) {
-        if (overload_ && has_waited_long(ticket, given_up - ticket.arrived, now))
-            overload_->time_of_misses = std::max(overload_->time_of_misses, ticket.time_left);
+        if (overload_ && has_waited_long(ticket, waited, now))
+            overload_->time_of_misses =
+                std::max({overload_->time_of_misses, ticket.time_of_call, waited});
         return;
     }
     streak_ = {};
     if (ticket.number <= overtaken_) return;
     withdraw(ticket);
-    const Duration waited = given_up - ticket.arrived;
     // A call that was cancelled at once counts here too, since its handler can hold up the queue.
     overrun_.add(given_up, now, work_at_most(waited));
     if (!has_waited_long(ticket, waited, now)) return;
@@ -199,8 +202,9 @@ void Backlog::note_evidence(const Ticket& ticket, Duration waited, Time now) {
     ++evidence_.misses;
     evidence_.waited += waited;
     const Duration earlier_passes = (ticket.pass - 1) * std::max(waited, slowest_.stay());
+    // A transaction with several calls can wait for longer than the timeout of its first.
     evidence_.time_of_misses =
-        std::max(evidence_.time_of_misses, earlier_passes + ticket.time_left);
+        std::max(evidence_.time_of_misses, earlier_passes + std::max(ticket.time_of_call, waited));
     if (ticket.lock_queue >= kLongLockQueue) evidence_.got_lock = true;
     if (newest_arrived_ > ticket.arrived + kDistanceThatBypasses * waited)
         evidence_.was_bypassed = true;

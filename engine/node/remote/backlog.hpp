@@ -57,6 +57,7 @@ class Backlog {
         Time arrived = {};
         Duration time_left{};
         uint32_t pass = 1;
+        Duration time_of_call{};  // It is shorter than `time_left` if the call has a timeout.
         // Its last wait for a lock began with this many writers waiting. It is 0 without a grant.
         uint32_t lock_queue = 0;
         Time lock_requested = {};
@@ -66,9 +67,11 @@ class Backlog {
     // A binding that rounds the time left may end a call so much before its deadline.
     static constexpr std::chrono::milliseconds kRounding{3};
 
-    // `pass` is the number of the transaction's call to this node, from 1. It returns nothing if
-    // the transaction is refused. Each ticket goes to one of the next three.
-    std::optional<Ticket> try_enter(Time now, Duration time_left, uint32_t pass = 1);
+    // `pass` is the number of the transaction's call to this node, from 1. `timeout` is that of
+    // the call, or 0. It returns nothing if the transaction is refused. Each ticket goes to one of
+    // the next three.
+    std::optional<Ticket> try_enter(Time now, Duration time_left, uint32_t pass = 1,
+                                    Duration timeout = {});
     // The transaction has ended in time, with any outcome.
     void finish(const Ticket& ticket, Time now);
     void miss(const Ticket& ticket, Time given_up, Time now);

@@ -79,6 +79,29 @@ def test_it_refuses_new_transactions_and_goes_on_committing(pool, kind, limit, p
     assert all(isinstance(error, cnb.Aborted) and error.can_retry_help for error in refusals)
 
 
+@pytest.mark.parametrize("timeout", [None, 30])
+def test_it_refuses_no_call_with_a_far_longer_timeout(pool, timeout):
+    async def offer(client, group):
+        while len(errors) < 10:
+            group.create_task(transact(client, timeout=PATIENCE))
+            await asyncio.sleep(WORK / 3)
+
+    async def main():
+        async with nodes(pool, "hot_key") as (server, client), asyncio.TaskGroup() as group:
+            assert await transact(client) is None
+            group.create_task(offer(client, group))
+            async with asyncio.timeout(30):
+                while not server.counters()["refused"]["overload"]:
+                    await asyncio.sleep(WORK)
+            for _ in range(2):
+                errors.extend(await asyncio.gather(
+                    *(transact(client, timeout=timeout) for _ in range(5))))
+
+    errors = []
+    asyncio.run(main())
+    assert errors == [None] * 10
+
+
 def test_a_long_queue_that_meets_its_deadlines_is_served_whole_and_in_order(pool):
     async def one(client, number):
         assert await transact(client) is None

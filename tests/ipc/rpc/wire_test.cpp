@@ -140,10 +140,12 @@ TEST(Wire, TagsHaveTheBytesOfTheGeneratedCode) {
     call.set_began_us(8);
     call.add_ancestors(9);
     call.set_names_all_ancestors(true);
+    call.set_timeout_ms(400);
+    TaggedCall tagged{
+        {{kTid, kOne, kTwo, 4, kThree}, std::chrono::milliseconds(500), 7, 8}, 6, {{9}}};
+    tagged.call.timeout = std::chrono::milliseconds(400);
     ProtoWriter written, again;
-    encode(
-        TaggedCall{{{kTid, kOne, kTwo, 4, kThree}, std::chrono::milliseconds(500), 7, 8}, 6, {{9}}},
-        written);
+    encode(tagged, written);
     EXPECT_EQ(written.view(), call.SerializeAsString());
     encode(decode_call(written.view()).value(), again);
     EXPECT_EQ(again.view(), written.view());
