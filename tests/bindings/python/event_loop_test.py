@@ -170,6 +170,34 @@ async def test_no_handler_begins_for_a_transaction_that_aborted_while_the_loop_w
 
 
 @in_loop
+async def test_after_many_calls_were_skipped_the_newest_begins_first():
+    begun = []
+
+    async def work(request):
+        begun.append(int(request.payload))
+
+    async def order_of_a_burst(aborts=False):
+        begun.clear()
+        transaction = client.begin()
+        calls = [client.start_call(transaction, SERVER, "work", b"%d" % one) for one in range(40)]
+        client.call(None, SERVER, "ping")
+        while aborts and server.outcome(transaction.tid) is not cnb.Outcome.ABORTED:
+            transaction.abort()
+            client.call(None, SERVER, "ping")
+        await asyncio.gather(*(asyncio.to_thread(one.wait) for one in calls),
+                             return_exceptions=True)
+        return sum(after - before == 1 for before, after in zip(begun, begun[1:]))
+
+    asyncio.get_running_loop().time = lambda: 0  # The overload lasts however slow the machine is.
+    async with (open_server() as server,
+                await connect(server, work=work, ping=lambda request: None) as client):
+        assert await order_of_a_burst() > 20
+        await order_of_a_burst(aborts=True)
+        assert await order_of_a_burst() < 20 and len(begun) == 40
+        del asyncio.get_running_loop().time
+
+
+@in_loop
 async def test_no_plain_handler_begins_after_its_deadline():
     begun = []
     async with open_server() as server, await connect(server, work=begun.append) as client:
