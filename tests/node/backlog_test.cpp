@@ -27,9 +27,10 @@ struct Server {
     double barging = 0;    // This share of the arrivals goes to the front, as at an unfair mutex.
     double work = 20;
     bool is_exponential = false;
-    int deadline = kPatience;  // If it is later, the callers give up by themselves.
-    bool is_lock = false;      // The node sees which transactions have passed the queue.
-    bool is_steady = false;    // The arrivals leave no gaps in which the queue could catch up.
+    int deadline = kPatience;    // If it is later, the callers give up by themselves.
+    bool states_timeout = true;  // The node knows in advance when they do.
+    bool is_lock = false;        // The node sees which transactions have passed the queue.
+    bool is_steady = false;      // The arrivals leave no gaps in which the queue could catch up.
 
     double capacity() const { return 1000.0 * static_cast<double>(workers) / work; }
 };
@@ -57,7 +58,8 @@ class Simulation {
     void arrive(int count) {
         for (; count > 0; --count) {
             const auto ticket =
-                backlog.try_enter(time(), std::chrono::milliseconds(server.deadline));
+                backlog.try_enter(time(), std::chrono::milliseconds(server.deadline), 1,
+                                  std::chrono::milliseconds(server.states_timeout ? kPatience : 0));
             refusals += !ticket;
             if (!ticket) continue;
             // A thread can barge only at the moment of a release.
@@ -214,12 +216,21 @@ TEST(Backlog, AnEarlierBurstDoesNotHideAnOverloadOfAnUnfairMutex) {
 TEST(Backlog, SparedTransactionsThatMissAreLimitedToo) {
     Simulation simulation({});
     simulation.run(100, 10);
-    simulation.server.deadline = 60'000;
+    simulation.server.deadline = 2 * kPatience;
+    simulation.server.states_timeout = false;
     const uint64_t refusals = simulation.refusals;
     simulation.run(100, 3);  // The first limit has not expired yet.
     EXPECT_GT(simulation.refusals, refusals);
     simulation.run(100, 7);
     EXPECT_GE(simulation.run(100, 30), 0.8 * simulation.server.capacity());
+}
+
+// Refusals would hit the patient callers among them too.
+TEST(Backlog, CallersThatGiveUpLongBeforeTheirStatedTimeAreNoOverload) {
+    Simulation simulation({.deadline = 60'000, .states_timeout = false});
+    simulation.run(100, 10);
+    EXPECT_GT(simulation.misses, 500U);
+    EXPECT_EQ(simulation.refusals, 0U);
 }
 
 TEST(Backlog, FollowsACapacityThatFalls) {
@@ -611,7 +622,8 @@ TEST(Backlog, CallsThatAreCancelledForOtherReasonsAreNoOverload) {
                     backlog.finish(ticket, now);
             }
             if (step % 5 != 0) continue;
-            const auto ticket = backlog.try_enter(now, std::chrono::minutes(1));
+            const auto ticket = backlog.try_enter(now, std::chrono::minutes(1), 1,
+                                                  milliseconds(3 * cancelled_after));
             ASSERT_TRUE(ticket) << cancelled_after << " ms, step " << step;
             ends.emplace(step + 100, std::pair(*ticket, random() % 10 != 0));
         }
@@ -626,7 +638,7 @@ TEST(Backlog, AServerWithoutAQueueKeepsItsRateWhileManyCallsTakeTooLong) {
 
 TEST(Backlog, CallsThatAreCancelledTogetherAreNoOverload) {
     using std::chrono::milliseconds;
-    constexpr std::chrono::seconds kDeadline{60};
+    constexpr milliseconds kDeadline{200};
     Backlog backlog;
     const Backlog::Time start = Backlog::Time() + std::chrono::hours(1);
     backlog.finish(backlog.try_enter(start, kDeadline).value(), start + milliseconds(100));

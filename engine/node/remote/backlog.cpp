@@ -29,6 +29,8 @@ constexpr double kWeightOfLatestWork = 0.125;
 constexpr double kWaitsThatRefute = 1.5;
 // A transaction with this multiple of the time that the misses had can outlast their queue.
 constexpr double kTimeThatSuffices = 1.25;
+// The node sees at least this share of a timeout. The call may have spent the rest in its link.
+constexpr double kShareOfTimeout = 0.25;
 // An observation is recent for so many times the wait that it concerns.
 constexpr int kRecent = 4;
 
@@ -179,9 +181,12 @@ void Backlog::miss(const Ticket& ticket, Time given_up, Time now) {
 }
 
 // A caller also gives up because another call has failed, or has answered first. That is a timeout
-// only if it has waited as long as any caller does, and much longer than the work can take.
+// only if it has waited as long as any caller does, and much longer than the work can take. One
+// that has stated far more time does not count, since it looks like a patient caller when it
+// arrives.
 bool Backlog::has_waited_long(const Ticket& ticket, Duration waited, Time now) const {
     if (waited + kRounding >= ticket.time_left) return true;
+    if (waited < kShareOfTimeout * ticket.time_of_call) return false;
     return waited >= 2 * quickest_ && (!is_slowest_recent(now) || waited >= 0.75 * slowest_.stay());
 }
 

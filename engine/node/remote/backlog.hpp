@@ -8,7 +8,7 @@
 // The *queue* is the open transactions that have not been overtaken. If several later ones finish
 // in a row, then whatever an earlier one waits for does not hold up new ones. A single one may only
 // have been lucky at an unfair mutex. A *miss* is a transaction of the queue that was given up
-// during a call, by its deadline or by its caller.
+// during a call, at about its deadline or the call's timeout.
 //
 // A node forgets a transaction whose call has left nothing behind, so its next call enters again.
 // Such a call is never refused, and a new transaction must have time for all its passes.

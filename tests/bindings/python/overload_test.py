@@ -102,6 +102,25 @@ def test_it_refuses_no_call_with_a_far_longer_timeout(pool, timeout):
     assert errors == [None] * 10
 
 
+def test_cancelled_calls_without_a_timeout_cause_no_refusal(pool):
+    async def hasty(client):
+        try:
+            await asyncio.wait_for(transact(client), PATIENCE)
+        except TimeoutError:
+            cancelled.append(1)
+
+    async def main():
+        async with nodes(pool, "hot_key") as (server, client), asyncio.TaskGroup() as group:
+            while len(cancelled) < 100 and not server.counters()["refused"]["overload"]:
+                group.create_task(hasty(client))
+                await asyncio.sleep(WORK / 3)
+            assert await transact(client) is None
+            assert server.counters()["refused"]["overload"] == 0
+
+    cancelled = []
+    asyncio.run(main())
+
+
 def test_a_long_queue_that_meets_its_deadlines_is_served_whole_and_in_order(pool):
     async def one(client, number):
         assert await transact(client) is None
