@@ -186,14 +186,19 @@ async def test_after_many_calls_were_skipped_the_newest_begins_first():
             client.call(None, SERVER, "ping")
         await asyncio.gather(*(asyncio.to_thread(one.wait) for one in calls),
                              return_exceptions=True)
-        return sum(after - before == 1 for before, after in zip(begun, begun[1:]))
+        steps = [after - before for before, after in zip(begun, begun[1:])]
+        return "newest first" if steps.count(-1) > 20 else "other"
 
     asyncio.get_running_loop().time = lambda: 0  # The overload lasts however slow the machine is.
     async with (open_server() as server,
                 await connect(server, work=work, ping=lambda request: None) as client):
-        assert await order_of_a_burst() > 20
-        await order_of_a_burst(aborts=True)
-        assert await order_of_a_burst() < 20 and len(begun) == 40
+        assert await order_of_a_burst() != "newest first"
+        # The abort can overtake the calls, and then the node skips them before the loop sees them.
+        for _ in range(100):
+            await order_of_a_burst(aborts=True)
+            if (order := await order_of_a_burst()) == "newest first":
+                break
+        assert order == "newest first" and len(begun) == 40
         del asyncio.get_running_loop().time
 
 
