@@ -70,6 +70,7 @@ class Simulation {
                            static_cast<uint32_t>(queue_.size())});
         }
     }
+    Backlog::Time time() const { return Backlog::Time() + std::chrono::milliseconds(now_); }
 
     Server server;
     Backlog backlog;
@@ -84,7 +85,6 @@ class Simulation {
         uint32_t writers;  // They waited when it arrived.
     };
 
-    Backlog::Time time() const { return Backlog::Time() + std::chrono::milliseconds(now_); }
     int arrivals_of_step(double mean) {
         if (!server.is_steady) return std::poisson_distribution<int>(mean)(random_);
         const double before = std::exchange(offered_, offered_ + mean);
@@ -213,24 +213,28 @@ TEST(Backlog, AnEarlierBurstDoesNotHideAnOverloadOfAnUnfairMutex) {
     }
 }
 
-TEST(Backlog, SparedTransactionsThatMissAreLimitedToo) {
-    Simulation simulation({});
+TEST(Backlog, AHungJobDoesNotEndTheSparingOfTheOthers) {
+    constexpr std::chrono::milliseconds kTimeOfJobs{3 * kPatience};
+    Simulation simulation({.is_steady = true});
     simulation.run(100, 10);
-    simulation.server.deadline = 2 * kPatience;
-    simulation.server.states_timeout = false;
+    const auto hung = simulation.backlog.try_enter(simulation.time(), kTimeOfJobs).value();
+    simulation.run(100, 3);
+    simulation.backlog.miss(hung, hung.deadline(), simulation.time());
     const uint64_t refusals = simulation.refusals;
-    simulation.run(100, 3);  // The first limit has not expired yet.
+    for (int count = 0; count < 100; ++count)
+        ASSERT_TRUE(simulation.backlog.try_enter(simulation.time(), kTimeOfJobs)) << count;
+    simulation.run(100, 1);
     EXPECT_GT(simulation.refusals, refusals);
-    simulation.run(100, 7);
-    EXPECT_GE(simulation.run(100, 30), 0.8 * simulation.server.capacity());
 }
 
 // Refusals would hit the patient callers among them too.
-TEST(Backlog, CallersThatGiveUpLongBeforeTheirStatedTimeAreNoOverload) {
-    Simulation simulation({.deadline = 60'000, .states_timeout = false});
-    simulation.run(100, 10);
-    EXPECT_GT(simulation.misses, 500U);
-    EXPECT_EQ(simulation.refusals, 0U);
+TEST(Backlog, CallersThatGiveUpWellBeforeTheirStatedTimeAreNoOverload) {
+    for (const int deadline : {3 * kPatience / 2, 60 * kPatience}) {
+        Simulation simulation({.deadline = deadline, .states_timeout = false});
+        simulation.run(100, 10);
+        EXPECT_GT(simulation.misses, 500U);
+        EXPECT_EQ(simulation.refusals, 0U) << deadline;
+    }
 }
 
 TEST(Backlog, FollowsACapacityThatFalls) {
@@ -622,8 +626,8 @@ TEST(Backlog, CallsThatAreCancelledForOtherReasonsAreNoOverload) {
                     backlog.finish(ticket, now);
             }
             if (step % 5 != 0) continue;
-            const auto ticket = backlog.try_enter(now, std::chrono::minutes(1), 1,
-                                                  milliseconds(3 * cancelled_after));
+            const auto ticket =
+                backlog.try_enter(now, std::chrono::minutes(1), 1, milliseconds(cancelled_after));
             ASSERT_TRUE(ticket) << cancelled_after << " ms, step " << step;
             ends.emplace(step + 100, std::pair(*ticket, random() % 10 != 0));
         }
@@ -638,10 +642,12 @@ TEST(Backlog, AServerWithoutAQueueKeepsItsRateWhileManyCallsTakeTooLong) {
 
 TEST(Backlog, CallsThatAreCancelledTogetherAreNoOverload) {
     using std::chrono::milliseconds;
-    constexpr milliseconds kDeadline{200};
+    constexpr milliseconds kDeadline{80};
     Backlog backlog;
     const Backlog::Time start = Backlog::Time() + std::chrono::hours(1);
-    backlog.finish(backlog.try_enter(start, kDeadline).value(), start + milliseconds(100));
+    // These ever slower transactions show that the queue moves.
+    for (milliseconds stay{5}; stay < kDeadline; stay += milliseconds(5))
+        backlog.finish(backlog.try_enter(start, kDeadline).value(), start + stay);
     std::vector<Backlog::Ticket> cancelled(50);
     for (auto& one : cancelled)
         one = backlog.try_enter(start + milliseconds(100), kDeadline).value();

@@ -29,8 +29,6 @@ constexpr double kWeightOfLatestWork = 0.125;
 constexpr double kWaitsThatRefute = 1.5;
 // A transaction with this multiple of the time that the misses had can outlast their queue.
 constexpr double kTimeThatSuffices = 1.25;
-// The node sees at least this share of a timeout. The call may have spent the rest in its link.
-constexpr double kShareOfTimeout = 0.25;
 // An observation is recent for so many times the wait that it concerns.
 constexpr int kRecent = 4;
 
@@ -142,16 +140,11 @@ void Backlog::note_slowest(const Ticket& ticket, bool is_in_order, Time now) {
 }
 
 void Backlog::miss(const Ticket& ticket, Time given_up, Time now) {
-    const Duration waited = given_up - ticket.arrived;
-    if (ticket.number == 0) {
-        if (overload_ && has_waited_long(ticket, waited, now))
-            overload_->time_of_misses =
-                std::max({overload_->time_of_misses, ticket.time_of_call, waited});
-        return;
-    }
+    if (ticket.number == 0) return;
     streak_ = {};
     if (ticket.number <= overtaken_) return;
     withdraw(ticket);
+    const Duration waited = given_up - ticket.arrived;
     // A call that was cancelled at once counts here too, since its handler can hold up the queue.
     overrun_.add(given_up, now, work_at_most(waited));
     if (!has_waited_long(ticket, waited, now)) return;
@@ -181,12 +174,11 @@ void Backlog::miss(const Ticket& ticket, Time given_up, Time now) {
 }
 
 // A caller also gives up because another call has failed, or has answered first. That is a timeout
-// only if it has waited as long as any caller does, and much longer than the work can take. One
-// that has stated far more time does not count, since it looks like a patient caller when it
-// arrives.
+// only if it has waited as long as any caller does, and much longer than the work can take. It must
+// also have used most of its stated time, or it would look like a patient caller when it arrives.
 bool Backlog::has_waited_long(const Ticket& ticket, Duration waited, Time now) const {
     if (waited + kRounding >= ticket.time_left) return true;
-    if (waited < kShareOfTimeout * ticket.time_of_call) return false;
+    if (ticket.time_of_call > kTimeThatSuffices * waited) return false;
     return waited >= 2 * quickest_ && (!is_slowest_recent(now) || waited >= 0.75 * slowest_.stay());
 }
 
@@ -207,9 +199,8 @@ void Backlog::note_evidence(const Ticket& ticket, Duration waited, Time now) {
     ++evidence_.misses;
     evidence_.waited += waited;
     const Duration earlier_passes = (ticket.pass - 1) * std::max(waited, slowest_.stay());
-    // A transaction with several calls can wait for longer than the timeout of its first.
     evidence_.time_of_misses =
-        std::max(evidence_.time_of_misses, earlier_passes + std::max(ticket.time_of_call, waited));
+        std::max(evidence_.time_of_misses, earlier_passes + ticket.time_of_call);
     if (ticket.lock_queue >= kLongLockQueue) evidence_.got_lock = true;
     if (newest_arrived_ > ticket.arrived + kDistanceThatBypasses * waited)
         evidence_.was_bypassed = true;

@@ -8,7 +8,7 @@
 // The *queue* is the open transactions that have not been overtaken. If several later ones finish
 // in a row, then whatever an earlier one waits for does not hold up new ones. A single one may only
 // have been lucky at an unfair mutex. A *miss* is a transaction of the queue that was given up
-// during a call, at about its deadline or the call's timeout.
+// during a call, at about its deadline or the timeout of its first call.
 //
 // A node forgets a transaction whose call has left nothing behind, so its next call enters again.
 // Such a call is never refused, and a new transaction must have time for all its passes.
@@ -62,6 +62,8 @@ class Backlog {
         uint32_t lock_queue = 0;
         Time lock_requested = {};
 
+        // Another call has arrived, to which the timeout of the first does not apply.
+        void forget_timeout() { time_of_call = time_left; }
         Time deadline() const { return arrived + std::chrono::round<Time::duration>(time_left); }
     };
     // A binding that rounds the time left may end a call so much before its deadline.

@@ -177,6 +177,7 @@ Result<void> Remote::admit(const Call& call, std::string_view method) {
             old->has_conflicts |= call.has_conflicts;
             old->occupied = call.occupied;
             old->idle_since.reset();
+            old->place.ticket.forget_timeout();
             if (leaf_path_.admit_next(*old, call.tag)) return {};
         }
         driver_.promotion().promote(*old);

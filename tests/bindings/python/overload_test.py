@@ -31,10 +31,14 @@ async def nodes(pool, kind):
         with mutex:
             time.sleep(WORK + pause_of(request))
 
+    async def on_own_key(request):
+        await keys.write_async(request, str(request.tid), [b""])
+
     keys, mutex = Keys("keys"), threading.Lock()
     async with (cnb.RpcNode(pool, [keys], plain_text=True) as server,
                 cnb.RpcNode(None, peers=SERVER, plain_text=True) as client):
         server.handle("work", {"hot_key": on_hot_key, "mutex": under_mutex}[kind])
+        server.handle("own_key", on_own_key)
         server.handle("other", lambda request: None)
         server.serve(SERVER)
         await client.wait_for_async(SERVER, 60)
@@ -118,6 +122,27 @@ def test_cancelled_calls_without_a_timeout_cause_no_refusal(pool):
             assert server.counters()["refused"]["overload"] == 0
 
     cancelled = []
+    asyncio.run(main())
+
+
+def test_timeouts_of_later_calls_cause_no_refusal(pool):
+    """When its first call arrives, such a transaction looks like one whose later calls wait."""
+    async def hasty(client):
+        try:
+            async with client.begin(60) as transaction:
+                await client.call_async(transaction, SERVER, "own_key", timeout=PATIENCE)
+                await client.call_async(transaction, SERVER, "work", b"0", timeout=PATIENCE)
+        except cnb.Error as error:
+            errors.append(error)
+
+    async def main():
+        async with nodes(pool, "hot_key") as (server, client), asyncio.TaskGroup() as group:
+            while len(errors) < 100:
+                group.create_task(hasty(client))
+                await asyncio.sleep(WORK / 3)
+            assert server.counters()["refused"]["overload"] == 0
+
+    errors = []
     asyncio.run(main())
 
 
