@@ -83,3 +83,7 @@ foreach(file IN LISTS files)
         -W error::pytest.PytestUnraisableExceptionWarning --confcutdir=${CMAKE_CURRENT_SOURCE_DIR}
         ${CMAKE_CURRENT_SOURCE_DIR}/${file}_test.py)
 endforeach()
+# Its server must write 400 MiB of replies before it drops the stopped caller, which takes 5 s.
+if(TEST bindings.python.slow_caller)
+    set_tests_properties(bindings.python.slow_caller PROPERTIES RUN_SERIAL ON)
+endif()
