@@ -1,5 +1,5 @@
-// Forces that wait behind a writer which has taken its place and has not stored its frame. The
-// sleeps only arrange the interesting order; the test must end in any other order too.
+// A writer that stalls within an append, before or after it takes its place. The sleeps only
+// arrange the interesting order; the test must end in any other order too.
 #include <semaphore.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
@@ -8,6 +8,7 @@
 #include <thread>
 
 #include "fixture.hpp"
+#include "msync.hpp"
 
 namespace cinnabar::log_test {
 namespace {
@@ -78,6 +79,33 @@ class StalledWriter : public LogTest {
     }
 };
 INSTANTIATE_TEST_SUITE_P(Log, StalledWriter, ::testing::Values(kPage), medium_name);
+
+// The writer has found the pool usable. A batch then fails, and the pool cannot erase its frames.
+TEST_P(StalledWriter, DoesNotOverwriteARunThatWasNotErased) {
+    const std::vector<std::vector<std::byte>> payloads = {pattern(0, 17'000), pattern(1, 20'000),
+                                                          pattern(2, 100), pattern(3, 100'000)};
+    create(64 << 10);
+    Log log = open();
+    Stream stream = must(log.add_stream("s", Writers::many));
+    must(stream.append(payloads.front()));
+
+    ::mprotect(source, kPageSize, PROT_NONE);
+    std::jthread late([&] { EXPECT_FALSE(stream.append(Bytes(source, 10), lazy())); });
+    Gate::await(writer_gate.reached);
+    disk_fails = true;
+    EXPECT_FALSE(stream.append_batch(std::vector<Bytes>(payloads.begin() + 1, payloads.end())));
+    disk_fails = false;
+    ::sem_post(&writer_gate.opened);
+    late.join();
+    (void)log.close();
+
+    Log reopened = open();
+    const std::vector<Read> records = read_all(must(reopened.stream("s")));
+    ASSERT_GE(records.size(), 1U);
+    ASSERT_LE(records.size(), payloads.size());
+    for (size_t index = 0; index < records.size(); ++index)
+        EXPECT_TRUE(records[index].payload == payloads[index]) << index;
+}
 
 TEST_P(StalledWriter, ALateDeputyStillLeadsThoseThatRelyOnIt) {
 #if defined(__SANITIZE_THREAD__)

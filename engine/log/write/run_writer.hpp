@@ -6,7 +6,7 @@
 //   - It is committed. The tail and the frontiers move over it in one step, so no frame ever
 //     records a durable LSN within it.
 //   - It is abandoned. Its frames are erased as recovery would erase them, and its LSNs, which were
-//     never durable, are used again.
+//     never durable, are used again. If a failure prevents the erasure, the tail stays claimed.
 // A large record is a run frame and pieces. The run frame holds the length, so it is stored last.
 #pragma once
 
@@ -122,13 +122,14 @@ class RunWriter {
         if (!stream_.is_alive()) return fail(std::move(error));
         const uint64_t written = run_.end - run_.begin;
         std::unique_lock lock(stream_.mutex);
-        // Frames that were not erased could be recovered after later ones.
-        const bool is_clean = !stream_.usable() || erase();
-        if (!is_clean) stream_.close();
+        const bool was_usable = stream_.usable().has_value();
+        const bool is_erased = was_usable && erase();
+        if (was_usable && !is_erased) stream_.close();
         frames_.pages().rewind();
-        end(run_.tail);
+        // A writer that found the stream usable a moment ago would mix its frames with the run's.
+        is_erased ? end(run_.tail) : forget_run();
         lock.unlock();
-        if (!is_clean) frames_.frontiers().give_up(stream_.usable().error());
+        if (was_usable && !is_erased) frames_.frontiers().give_up(stream_.usable().error());
         frames_.frontiers().wake();
         if (error.code != Errc::full) return fail(std::move(error));
         return fail(tail_.full("the record was abandoned after " + std::to_string(written) +
@@ -389,12 +390,15 @@ class RunWriter {
                                       stream_.maintenance);
     }
 
-    // The caller holds the lock.
+    // The caller of these two holds the lock.
     void end(uint64_t tail) {
+        forget_run();
+        tail_.reopen(tail);
+    }
+    void forget_run() {
         CNB_CHECK(buffer_.stored_below(run_.end) == run_.end, {"end", run_.end});
         if (run_.promised != 0) stream_.segments.promise(Reach::kept_back, run_.promised, 0);
         run_ = {};
-        tail_.reopen(tail);
     }
 
     StreamContext<W>& stream_;
