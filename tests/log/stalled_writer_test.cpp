@@ -67,6 +67,18 @@ class StalledWriter : public LogTest {
         return writer;
     }
 
+    // The late writer has found the pool usable, and has not taken its place yet.
+    static void fail_a_batch_before_a_late_append(Stream& stream, const std::vector<Bytes>& batch) {
+        ::mprotect(source, kPageSize, PROT_NONE);
+        const std::jthread late(
+            [&] { EXPECT_EQ(code_of(stream.append(Bytes(source, 10), lazy())), Errc::failed); });
+        Gate::await(writer_gate.reached);
+        disk_fails = true;
+        EXPECT_EQ(code_of(stream.append_batch(batch)), Errc::io);
+        disk_fails = false;
+        ::sem_post(&writer_gate.opened);
+    }
+
     static std::jthread force_behind_it(Stream& stream) {
         const Lsn before = stream.appended();
         std::jthread writer([&] {
@@ -80,7 +92,6 @@ class StalledWriter : public LogTest {
 };
 INSTANTIATE_TEST_SUITE_P(Log, StalledWriter, ::testing::Values(kPage), medium_name);
 
-// The writer has found the pool usable. A batch then fails, and the pool cannot erase its frames.
 TEST_P(StalledWriter, DoesNotOverwriteARunThatWasNotErased) {
     const std::vector<std::vector<std::byte>> payloads = {pattern(0, 17'000), pattern(1, 20'000),
                                                           pattern(2, 100), pattern(3, 100'000)};
@@ -89,14 +100,7 @@ TEST_P(StalledWriter, DoesNotOverwriteARunThatWasNotErased) {
     Stream stream = must(log.add_stream("s", Writers::many));
     must(stream.append(payloads.front()));
 
-    ::mprotect(source, kPageSize, PROT_NONE);
-    std::jthread late([&] { EXPECT_FALSE(stream.append(Bytes(source, 10), lazy())); });
-    Gate::await(writer_gate.reached);
-    disk_fails = true;
-    EXPECT_FALSE(stream.append_batch(std::vector<Bytes>(payloads.begin() + 1, payloads.end())));
-    disk_fails = false;
-    ::sem_post(&writer_gate.opened);
-    late.join();
+    fail_a_batch_before_a_late_append(stream, {payloads.begin() + 1, payloads.end()});
     (void)log.close();
 
     Log reopened = open();
@@ -105,6 +109,21 @@ TEST_P(StalledWriter, DoesNotOverwriteARunThatWasNotErased) {
     ASSERT_LE(records.size(), payloads.size());
     for (size_t index = 0; index < records.size(); ++index)
         EXPECT_TRUE(records[index].payload == payloads[index]) << index;
+}
+
+// The batch's first record does not fit the segment. A reader may have passed the pad already.
+TEST_P(StalledWriter, DoesNotOverwriteThePadOfARunThatFailedToBegin) {
+    create(64 << 10);
+    Log log = open();
+    Stream stream = must(log.add_stream("s", Writers::many));
+    const Lsn first = must(stream.append(pattern(0, 60'000)));
+
+    const auto small = pattern(1, 10'000), large = pattern(2, 20'000);
+    fail_a_batch_before_a_late_append(stream, {small, large});
+    (void)log.close();
+
+    Log reopened = open();
+    EXPECT_EQ(lsns_in(read_all(must(reopened.stream("s")))), std::vector{first});
 }
 
 TEST_P(StalledWriter, ALateDeputyStillLeadsThoseThatRelyOnIt) {

@@ -6,7 +6,9 @@
 //   - It is committed. The tail and the frontiers move over it in one step, so no frame ever
 //     records a durable LSN within it.
 //   - It is abandoned. Its frames are erased as recovery would erase them, and its LSNs, which were
-//     never durable, are used again. If a failure prevents the erasure, the tail stays claimed.
+//     never durable, are used again.
+// If the stream has failed or closed, nothing is erased, and the tail stays claimed. A writer that
+// found the stream usable a moment ago would otherwise mix its frames with those of the run.
 // A large record is a run frame and pieces. The run frame holds the length, so it is stored last.
 #pragma once
 
@@ -122,14 +124,13 @@ class RunWriter {
         if (!stream_.is_alive()) return fail(std::move(error));
         const uint64_t written = run_.end - run_.begin;
         std::unique_lock lock(stream_.mutex);
-        const bool was_usable = stream_.usable().has_value();
-        const bool is_erased = was_usable && erase();
-        if (was_usable && !is_erased) stream_.close();
+        // Frames that were not erased could be recovered after later ones.
+        const bool is_clean = !stream_.usable() || erase();
+        if (!is_clean) stream_.close();
         frames_.pages().rewind();
-        // A writer that found the stream usable a moment ago would mix its frames with the run's.
-        is_erased ? end(run_.tail) : forget_run();
+        take_back(run_.tail);
         lock.unlock();
-        if (was_usable && !is_erased) frames_.frontiers().give_up(stream_.usable().error());
+        if (!is_clean) frames_.frontiers().give_up(stream_.usable().error());
         frames_.frontiers().wake();
         if (error.code != Errc::full) return fail(std::move(error));
         return fail(tail_.full("the record was abandoned after " + std::to_string(written) +
@@ -194,9 +195,13 @@ class RunWriter {
             Fit fit{tail_.lines_left(tail)};
             frames(fit);
             auto begun = claim(tail, first_lines, fit.segments);
-            if (!begun) end(tail);
+            if (begun) return begun;
+            if (begun.error().code != Errc::full) {
+                take_back(tail);
+                return begun;
+            }
+            end(tail);
             lock.unlock();
-            if (begun || begun.error().code != Errc::full) return begun;
             if (stream_.host.grow(total, fit.segments)) continue;
             const std::string needs =
                 "the append needs " + std::to_string(fit.segments) +
@@ -390,7 +395,12 @@ class RunWriter {
                                       stream_.maintenance);
     }
 
-    // The caller of these two holds the lock.
+    // The caller of these three holds the lock.
+    void take_back(uint64_t tail) {
+        if (!stream_.has_ended()) return end(tail);
+        if (!tail_.is_claimed()) tail_.claim(0);
+        forget_run();
+    }
     void end(uint64_t tail) {
         forget_run();
         tail_.reopen(tail);

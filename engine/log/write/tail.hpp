@@ -121,7 +121,8 @@ class Tail {
         return error;
     }
 
-    // Returns when no thread has claimed the tail, though another may have done so by then.
+    // Returns when no thread has claimed the tail, though another may have done so by then. It
+    // returns an error once the stream has ended.
     Result<void> await_unclaimed() {
         if (owner_.load() == thread_token())
             return fail(Errc::invalid_argument,
