@@ -29,6 +29,8 @@ def lines_that_match(pattern, lines):
 class InstructionRun(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
+        if "clwb" not in Path("/proc/cpuinfo").read_text().split():
+            raise unittest.SkipTest("the workloads execute clwb, which this processor lacks")
         # Programs run from here, which /dev/shm may forbid.
         folder = tempfile.TemporaryDirectory(prefix="cinnabar-instructions.")
         cls.addClassCleanup(folder.cleanup)
