@@ -9,6 +9,6 @@ foreach(part coverage large_pools operations programs structures tokens ways)
     add_test(NAME instructions.${part}
              COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${part}_test.py)
     set_tests_properties(instructions.${part} PROPERTIES LABELS crash TIMEOUT 3000
-                         SKIP_REGULAR_EXPRESSION "Ran 0 tests"
+                         SKIP_REGULAR_EXPRESSION "Ran 0 tests in [0-9.]+s\n+OK .skipped"
                          ENVIRONMENT "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>")
 endforeach()
