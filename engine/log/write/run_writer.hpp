@@ -377,7 +377,7 @@ class RunWriter {
     }
 
     // The caller holds the lock. The run frame has not been stored, so a crash at any point
-    // discards the run too.
+    // discards the run too. Of a batch that is not atomic, the first records may survive it.
     Result<void> erase() {
         for (; run_.segments.size() > 1; run_.segments.pop_back()) {
             const uint32_t segment = run_.segments.back().id.segment;
