@@ -37,7 +37,8 @@ struct Server {
 
 class Simulation {
   public:
-    explicit Simulation(const Server& simulated) : server(simulated) {}
+    explicit Simulation(const Server& simulated, uint64_t trial = 0)
+        : server(simulated), random_(test::seed() + (trial << 32)) {}
 
     // Offers so many transactions a second, and returns the commits a second.
     double run(double rate, double seconds) {
@@ -131,7 +132,7 @@ class Simulation {
         }
     }
 
-    std::mt19937_64 random_{test::seed()};
+    std::mt19937_64 random_;
     int now_ = 3'600'000;
     double offered_ = 0;
     std::list<Transaction> queue_;
@@ -211,6 +212,20 @@ TEST(Backlog, AnEarlierBurstDoesNotHideAnOverloadOfAnUnfairMutex) {
         simulation.run(100, 3.5);
         EXPECT_GT(simulation.refusals, 0U) << interval;
     }
+}
+
+// Each lucky transaction interrupts the ascent of the newest stays. The policy still misses about
+// one such overload in a hundred.
+TEST(Backlog, LuckyTransactionsRarelyHideAnOverloadOfSeveralCalls) {
+    const Server server{
+        .calls = 3, .forgets = true, .barging = 0.03, .work = 21, .is_steady = true};
+    int limited = 0;
+    for (uint64_t trial = 0; trial < 10; ++trial) {
+        Simulation simulation(server, trial);
+        simulation.run(2 * server.capacity(), 5);
+        limited += simulation.run(2 * server.capacity(), 5) >= 0.8 * server.capacity();
+    }
+    EXPECT_GE(limited, 7);
 }
 
 TEST(Backlog, AHungJobDoesNotEndTheSparingOfTheOthers) {
@@ -439,6 +454,19 @@ TEST(Backlog, ASlowTransactionDoesNotMakeAnOutageAnOverload) {
                     << slow_at << ", " << lock_queue << ", at " << now;
             }
         }
+}
+
+// The service behind seven in eight transactions fails at 5 s. From 9 s on, the others become
+// slower step by step.
+TEST(Backlog, HealthyTransactionsThatSlowDownDuringAnOutageAreNoOverload) {
+    ParallelServer server;
+    for (int now = 0; now < 20'000; ++now) {
+        server.step();
+        if (now % 25 != 0) continue;
+        const bool fails = now >= 5000 && now % 200 != 0;
+        const int healthy_stay = std::clamp((now - 9000) / 2, 50, 900);
+        ASSERT_TRUE(server.try_enter(fails ? kPatience : healthy_stay)) << now;
+    }
 }
 
 TEST(Backlog, AServiceThatSlowsDownAndFailsDoesNotShutOutHealthyTransactions) {
