@@ -520,8 +520,12 @@ TEST_P(Rpc, AFaultyPeerLosesOnlyItsOwnSession) {
     const auto server = start({}), client = start({server.get()});
     must(server->rpc->handle("long", [](const RpcRequest&) { return std::string(100'000, 'x'); }));
     const auto is_lost = [&](int incarnation) {
-        return server->has_noticed("lost node 99." + std::to_string(incarnation)) &&
-               client->rpc->call(server->address, "echo", "");
+        if (!server->has_noticed("lost node 99." + std::to_string(incarnation)))
+            return testing::AssertionFailure() << "the server's notices:\n" << server->notices();
+        const auto echo = client->rpc->call(server->address, "echo", "");
+        return echo ? testing::AssertionSuccess()
+                    : testing::AssertionFailure() << echo.error().message << "\n"
+                                                  << server->notices();
     };
     const auto connect = [&](int incarnation) {
         auto peer = std::make_unique<RawPeer>(server->address, incarnation);
