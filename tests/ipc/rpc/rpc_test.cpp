@@ -518,7 +518,15 @@ TEST_P(Rpc, ABlockedHandlerHoldsUpNothingThatWasReadWithIt) {
 TEST_P(Rpc, AFaultyPeerLosesOnlyItsOwnSession) {
     link_ = Link::unix_socket;
     const auto server = start({}), client = start({server.get()});
-    must(server->rpc->handle("long", [](const RpcRequest&) { return std::string(100'000, 'x'); }));
+#if defined(__SANITIZE_THREAD__)
+    // It would copy long replies for seconds under the connection's mutex. The thread that keeps
+    // all connections alive waits for that mutex too.
+    constexpr size_t kReplyBytes = 2000;
+#else
+    constexpr size_t kReplyBytes = 100'000;
+#endif
+    must(server->rpc->handle("long",
+                             [](const RpcRequest&) { return std::string(kReplyBytes, 'x'); }));
     const auto is_lost = [&](int incarnation) {
         if (!server->has_noticed("lost node 99." + std::to_string(incarnation)))
             return testing::AssertionFailure() << "the server's notices:\n" << server->notices();
