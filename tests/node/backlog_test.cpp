@@ -556,6 +556,63 @@ TEST(Backlog, RefusalsThatDoNotHelpEnd) {
         }
 }
 
+// The cache hits begin with the refusals, and so too late to prevent them.
+TEST(Backlog, RefusalsEndSoonerIfOnlyCacheHitsFinish) {
+    // A blocking handler goes on after its deadline.
+    for (const int stay_max : {kPatience, 3 * kPatience}) {
+        ParallelServer server;
+        int first_refusal = 0, last_refusal = 0;
+        for (int now = 0; now < 15'000; ++now) {
+            server.step();
+            if (now % 25 != 0) continue;
+            const bool is_hit = first_refusal > 0 && now % 125 == 0;
+            if (server.try_enter(is_hit ? 3 : std::clamp((now - 1000) * 2 / 5, 20, stay_max)))
+                continue;
+            if (first_refusal == 0) first_refusal = now;
+            last_refusal = now;
+        }
+        EXPECT_GT(first_refusal, 0) << stay_max;
+        EXPECT_LT(last_refusal - first_refusal, 2 * kPatience) << stay_max;
+    }
+}
+
+// Ten accepted transactions miss, as they do when the limit has been too generous for a moment.
+TEST(Backlog, AShortRelapseEndsOnlyALimitThatIsBypassedAndHasNeverHelped) {
+    for (const bool has_helped : {false, true})
+        for (const bool is_bypassed : {false, true}) {
+            ParallelServer server;
+            const auto wait = [&](int time) {
+                for (; time > 0; --time) server.step();
+            };
+            for (int stay = 50; server.try_enter(std::min(stay, kPatience)); stay += 10) wait(25);
+            wait(kPatience);
+            for (int count = 0; has_helped && count < 12; ++count)
+                ASSERT_TRUE(server.try_enter(kPatience / 2));
+            wait(kPatience / 2);
+            for (int count = 0; count < 10; ++count) ASSERT_TRUE(server.try_enter(kPatience));
+            wait(kPatience / 2);
+            ASSERT_TRUE(!is_bypassed || server.try_enter(3));
+            wait(kPatience / 2);
+            int accepted = 0;
+            while (accepted < 1000 && server.try_enter(kPatience)) ++accepted;
+            EXPECT_EQ(accepted == 1000, is_bypassed && !has_helped)
+                << has_helped << ", " << is_bypassed;
+        }
+}
+
+// The first accepted transactions miss behind the dead calls, unless they are lucky.
+TEST(Backlog, LuckyTransactionsDoNotEndTheLimitOfAnUnfairMutex) {
+    const Server server{.finishes_dead_calls = true, .barging = 0.03, .is_exponential = true};
+    constexpr uint64_t kTrials = 20;
+    double commits = 0;
+    for (uint64_t trial = 0; trial < kTrials; ++trial) {
+        Simulation simulation(server, trial);
+        simulation.run(0.3 * server.capacity(), 3);
+        commits += simulation.run(5 * server.capacity(), 50);
+    }
+    EXPECT_GE(commits / kTrials, 0.65 * server.capacity());
+}
+
 // The jobs go on finishing, ever more slowly, and the service recovers at 15 s.
 TEST(Backlog, SlowJobsDoNotProlongRefusalsThatDoNotHelp) {
     const auto last_refusal = [](int stay_max, bool has_jobs) {

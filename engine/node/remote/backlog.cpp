@@ -27,6 +27,8 @@ constexpr double kLoadThatSwamps = 1.5;
 constexpr double kWeightOfLatestWork = 0.125;
 // The misses of a relapse end when the queue has been worked off, which takes about one wait.
 constexpr double kWaitsThatRefute = 1.5;
+// A working limit has stays of about `kFirstShare` of the time that callers wait.
+constexpr double kStayThatConfirms = kFirstShare / 2;
 // A transaction with this multiple of the time that the misses had can outlast their queue.
 constexpr double kTimeThatSuffices = 1.25;
 // An observation is recent for so many times the wait that it concerns.
@@ -59,9 +61,11 @@ bool Backlog::Evidence::has_lasted() const {
     return std::min(excess, misses) >= kExcessOfOverload && latest - since >= mean_wait() / 2;
 }
 
-bool Backlog::Evidence::refutes_limit(Duration patience) const {
-    return std::min(excess, misses) >= kExcessOfRelapse &&
-           latest - since >= kWaitsThatRefute * patience;
+bool Backlog::Evidence::refutes(const Overload& overload) const {
+    if (std::min(excess, misses) < kExcessOfRelapse) return false;
+    // Lucky transactions bypass the queue of an unfair mutex too, but that queue shows itself.
+    if (was_bypassed && !overload.is_confirmed) return true;
+    return latest - since >= kWaitsThatRefute * overload.patience_for_all_passes();
 }
 
 std::optional<Backlog::Ticket> Backlog::try_enter(Time now, Duration time_left, uint32_t pass,
@@ -114,7 +118,9 @@ void Backlog::finish(const Ticket& ticket, Time now) {
     const Duration work(1 / rate_), usual = usual_work_.value_or(work);
     usual_work_ = usual + kWeightOfLatestWork * (work - usual);
     note_slowest(ticket, is_in_order, now);
-    if (overload_) overload_->patience = std::max(overload_->patience, stay);
+    if (!overload_) return;
+    overload_->patience = std::max(overload_->patience, stay);
+    if (stay >= kStayThatConfirms * overload_->patience) overload_->is_confirmed = true;
 }
 
 // The stay of a patient transaction says nothing about a queue that the others leave much earlier.
@@ -157,7 +163,8 @@ void Backlog::miss(const Ticket& ticket, Time given_up, Time now) {
         if (evidence_.has_lasted() && is_moving(now)) begin_overload(now);
         return;
     }
-    if (was_limited && evidence_.refutes_limit(overload_->patience_for_all_passes())) {
+    if (has_overrun_of_overload(waited)) overload_->is_confirmed = true;
+    if (was_limited && evidence_.refutes(*overload_)) {
         slowest_.discount();
         newest_.discount();
         evidence_ = {};
@@ -230,10 +237,13 @@ bool Backlog::has_finished_slowly(Time now) const {
     return slowest_.stay() >= std::max(wait / 2, 2 * quickest_) && is_slowest_recent(now, wait);
 }
 
+bool Backlog::has_overrun_of_overload(Duration wait) const {
+    return overrun_.growth() > kOverrunOfOverload * wait;
+}
+
 bool Backlog::is_moving(Time now) const {
     const Duration wait = evidence_.mean_wait();
-    if (overrun_.growth() > kOverrunOfOverload * wait || evidence_.swamped.length >= wait)
-        return true;
+    if (has_overrun_of_overload(wait) || evidence_.swamped.length >= wait) return true;
     if (!has_finished_slowly(now)) return false;
     if (lock_queue_of_slowest_ >= kLongLockQueue && evidence_.got_lock && !evidence_.was_bypassed)
         return true;

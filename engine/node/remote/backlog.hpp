@@ -29,8 +29,9 @@
 // From then on, the queue may be as long as it can be worked off within a share of the time that
 // callers wait (Little's law). That share grows until a *relapse* into such misses, so a node that
 // meets its deadlines stops refusing, whatever this class has measured. The limit also ends if the
-// transactions that it has admitted keep missing. A transaction with clearly more time than any
-// miss is *spared*: it is neither refused nor part of the queue.
+// transactions that it has admitted keep missing, and sooner if only those finish that bypass them.
+// A transaction with clearly more time than any miss is *spared*: it is neither refused nor part of
+// the queue.
 //
 // It has no thread and reads no clock. The caller guards it.
 #pragma once
@@ -91,6 +92,8 @@ class Backlog {
         Time until;  // It ends then, unless there is another relapse or refusal.
         double passes = 0, first_passes = 0;  // Older ones count less.
         Time next_halving = {};
+        // Since it began, a transaction has finished after a wait, or the overrun has shown it.
+        bool is_confirmed = false;
 
         void count_pass(uint32_t pass, Time now);
         double mean_passes() const { return (passes + 1) / (first_passes + 1); }
@@ -119,7 +122,7 @@ class Backlog {
 
         Duration mean_wait() const { return waited / static_cast<double>(misses); }
         bool has_lasted() const;
-        bool refutes_limit(Duration patience) const;
+        bool refutes(const Overload& overload) const;
     };
     // The transactions that have finished since the last miss or overtaking.
     struct Streak {
@@ -135,6 +138,7 @@ class Backlog {
     Duration work_at_most(Duration waited) const;
     bool is_slowest_recent(Time now, Duration wait = {}) const;
     bool has_finished_slowly(Time now) const;
+    bool has_overrun_of_overload(Duration wait) const;
     bool is_moving(Time now) const;
     bool has_left_swamped_lock(const Ticket& ticket, Duration waited) const;
     void begin_overload(Time now);
