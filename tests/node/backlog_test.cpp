@@ -577,8 +577,9 @@ TEST(Backlog, RefusalsEndSoonerIfOnlyCacheHitsFinish) {
 }
 
 // Ten accepted transactions miss, as they do when the limit has been too generous for a moment.
-TEST(Backlog, AShortRelapseEndsOnlyALimitThatIsBypassedAndHasNeverHelped) {
-    for (const bool has_helped : {false, true})
+TEST(Backlog, AShortRelapseEndsOnlyALimitThatIsBypassedAndUnconfirmed) {
+    enum class Sign : uint8_t { kNone, kSlowFinish, kLongLockQueue };
+    for (const Sign sign : {Sign::kNone, Sign::kSlowFinish, Sign::kLongLockQueue})
         for (const bool is_bypassed : {false, true}) {
             ParallelServer server;
             const auto wait = [&](int time) {
@@ -586,17 +587,18 @@ TEST(Backlog, AShortRelapseEndsOnlyALimitThatIsBypassedAndHasNeverHelped) {
             };
             for (int stay = 50; server.try_enter(std::min(stay, kPatience)); stay += 10) wait(25);
             wait(kPatience);
-            for (int count = 0; has_helped && count < 12; ++count)
+            for (int count = 0; sign == Sign::kSlowFinish && count < 12; ++count)
                 ASSERT_TRUE(server.try_enter(kPatience / 2));
             wait(kPatience / 2);
-            for (int count = 0; count < 10; ++count) ASSERT_TRUE(server.try_enter(kPatience));
+            for (int count = 0; count < 10; ++count)
+                ASSERT_TRUE(server.try_enter(kPatience, sign == Sign::kLongLockQueue ? 20 : 0));
             wait(kPatience / 2);
             ASSERT_TRUE(!is_bypassed || server.try_enter(3));
             wait(kPatience / 2);
             int accepted = 0;
             while (accepted < 1000 && server.try_enter(kPatience)) ++accepted;
-            EXPECT_EQ(accepted == 1000, is_bypassed && !has_helped)
-                << has_helped << ", " << is_bypassed;
+            EXPECT_EQ(accepted == 1000, is_bypassed && sign == Sign::kNone)
+                << static_cast<int>(sign) << ", " << is_bypassed;
         }
 }
 

@@ -63,7 +63,7 @@ bool Backlog::Evidence::has_lasted() const {
 
 bool Backlog::Evidence::refutes(const Overload& overload) const {
     if (std::min(excess, misses) < kExcessOfRelapse) return false;
-    // Lucky transactions bypass the queue of an unfair mutex too, but that queue shows itself.
+    // A few transactions bypass a real queue too, by luck at an unfair mutex or on other keys.
     if (was_bypassed && !overload.is_confirmed) return true;
     return latest - since >= kWaitsThatRefute * overload.patience_for_all_passes();
 }
@@ -163,7 +163,7 @@ void Backlog::miss(const Ticket& ticket, Time given_up, Time now) {
         if (evidence_.has_lasted() && is_moving(now)) begin_overload(now);
         return;
     }
-    if (has_overrun_of_overload(waited)) overload_->is_confirmed = true;
+    if (evidence_.got_lock || has_overrun_of_overload(waited)) overload_->is_confirmed = true;
     if (was_limited && evidence_.refutes(*overload_)) {
         slowest_.discount();
         newest_.discount();

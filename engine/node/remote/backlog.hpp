@@ -29,9 +29,9 @@
 // From then on, the queue may be as long as it can be worked off within a share of the time that
 // callers wait (Little's law). That share grows until a *relapse* into such misses, so a node that
 // meets its deadlines stops refusing, whatever this class has measured. The limit also ends if the
-// transactions that it has admitted keep missing, and sooner if only those finish that bypass them.
-// A transaction with clearly more time than any miss is *spared*: it is neither refused nor part of
-// the queue.
+// transactions that it has admitted keep missing. It ends at once if a relapse has been bypassed
+// and nothing has confirmed the queue. A transaction with clearly more time than any miss is
+// *spared*: it is neither refused nor part of the queue.
 //
 // It has no thread and reads no clock. The caller guards it.
 #pragma once
@@ -92,7 +92,8 @@ class Backlog {
         Time until;  // It ends then, unless there is another relapse or refusal.
         double passes = 0, first_passes = 0;  // Older ones count less.
         Time next_halving = {};
-        // Since it began, a transaction has finished after a wait, or the overrun has shown it.
+        // There is a further sign of a queue: a transaction has finished slowly under the limit, a
+        // miss has got a lock after a long queue, or the overrun has grown.
         bool is_confirmed = false;
 
         void count_pass(uint32_t pass, Time now);
