@@ -192,6 +192,7 @@ WORKER_SIGNAL = """
     #include <pthread.h>
     #include <signal.h>
     #include <sys/epoll.h>
+    #include <sys/wait.h>
     #include <unistd.h>
     static void handle(int number) {}
     static void* work(void* unused) {
@@ -208,6 +209,7 @@ WORKER_SIGNAL = """
         sigemptyset(&none);
         if (fork() == 0) return usleep(20000);
         sigtimedwait(&none, 0, &(struct timespec){0, 60000000});
+        wait(0);  // A late SIGCHLD may end a wait of a process with several threads.
         pthread_create(&thread, 0, work, 0);
         return epoll_wait(epoll_create1(0), &event, 1, 500);
     }
