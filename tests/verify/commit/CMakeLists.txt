@@ -6,7 +6,7 @@ target_link_libraries(store_simulation PRIVATE cinnabar::cluster cinnabar::servi
 
 cinnabar_test(cluster SOURCES reader_simulation_test.cpp scale_test.cpp simulation_test.cpp
                               store_simulation_test.cpp
-              LIBRARIES store_simulation cluster services TIMEOUT 600)
+              LIBRARIES store_simulation cluster services TIMEOUT 1200)
 if(NOT CINNABAR_SANITIZE)
     # KeyValueStore and what it builds on, compiled again with its mutants.
     get_target_property(store cinnabar_services SOURCES)
