@@ -585,7 +585,10 @@ TEST(Backlog, AShortRelapseEndsOnlyALimitThatIsBypassedAndUnconfirmed) {
             const auto wait = [&](int time) {
                 for (; time > 0; --time) server.step();
             };
-            for (int stay = 50; server.try_enter(std::min(stay, kPatience)); stay += 10) wait(25);
+            for (int stay = 50; server.try_enter(std::min(stay, kPatience)); stay += 10) {
+                ASSERT_LT(stay, 10 * kPatience) << "nothing was refused";
+                wait(25);
+            }
             wait(kPatience);
             for (int count = 0; sign == Sign::kSlowFinish && count < 12; ++count)
                 ASSERT_TRUE(server.try_enter(kPatience / 2));
