@@ -184,7 +184,7 @@ class RunWriter {
     }
 
     // Obtains the segments that `frames` counts, and room for the first frame. After an error there
-    // is no run, and nothing has changed.
+    // is no run. The tail stays claimed if the stream has ended, as after a failure of the pool.
     Result<void> begin(uint64_t first_lines, const std::function<void(Fit&)>& frames) {
         for (;;) {
             if (auto over = tail_.await_unclaimed(); !over) return over;
