@@ -1,4 +1,4 @@
-// Tests the limit for each client, draining, and the counting of refusals.
+// Tests the limit for each client, the choice of a Backlog, draining, and the counting of refusals.
 #include "node/remote/admission.hpp"
 
 #include "parts.hpp"
@@ -18,7 +18,7 @@ TEST(Admission, LimitsEachClientSeparately) {
     EXPECT_FALSE(rejection_of(parts.admission, {2}));
     EXPECT_EQ(rejection_of(parts.admission, {2}), Errc::over_limit);
     EXPECT_FALSE(rejection_of(parts.admission, {3}));
-    parts.admission.on_closed({2}, {});
+    parts.admission.on_closed({2}, {}, {});
     EXPECT_FALSE(rejection_of(parts.admission, {2}));
 }
 
@@ -27,6 +27,34 @@ TEST(Admission, ALimitOfZeroIsNoLimit) {
     Admission unlimited(kSelf.node, 0, parts.executor, parts.reporter);
     EXPECT_FALSE(rejection_of(unlimited, {2}));
     EXPECT_FALSE(rejection_of(unlimited, {2}));
+}
+
+// Each call leaves nothing behind. It returns the call's pass, or 0 if no Backlog counts it.
+uint32_t pass_of(Admission& admission, uint64_t sequence, uint32_t number, const char* method) {
+    const Tid tid{{{2}, 1}, sequence};
+    BacklogPlace place;
+    EXPECT_FALSE(admission.try_open({2}, {tid, method, {}, milliseconds(1000), number}, place));
+    admission.on_closed({2}, tid, place);
+    return place.backlog == nullptr ? 0 : place.ticket.passes.count;
+}
+
+TEST(Admission, ATransactionCountsOnlyForTheMethodOfItsFirstCall) {
+    Parts parts;
+    EXPECT_EQ(pass_of(parts.admission, 1, 1, "look_up"), 1u);
+    EXPECT_EQ(pass_of(parts.admission, 2, 1, "work"), 1u);
+    EXPECT_EQ(pass_of(parts.admission, 1, 2, "work"), 0u);
+    EXPECT_EQ(pass_of(parts.admission, 2, 2, "work"), 2u);
+    EXPECT_EQ(pass_of(parts.admission, 1, 3, "look_up"), 2u);
+    EXPECT_EQ(pass_of(parts.admission, 1, 4, "look_up"), 3u);
+}
+
+TEST(Admission, HundredsOfTransactionsCanBeBetweenTwoCalls) {
+    Parts parts;
+    for (uint64_t sequence = 1; sequence <= 10'000; ++sequence)
+        ASSERT_EQ(pass_of(parts.admission, sequence, 1, "work"), 1u);
+    for (uint64_t sequence = 9'700; sequence <= 10'000; ++sequence)
+        ASSERT_EQ(pass_of(parts.admission, sequence, 2, "work"), 2u) << sequence;
+    EXPECT_EQ(pass_of(parts.admission, 1, 2, "work"), 0u);
 }
 
 TEST(Admission, DrainingRejectsEveryClientAndIsAnnouncedOnce) {

@@ -59,7 +59,7 @@ class Simulation {
     void arrive(int count) {
         for (; count > 0; --count) {
             const auto ticket =
-                backlog.try_enter(time(), std::chrono::milliseconds(server.deadline), 1,
+                backlog.try_enter(time(), std::chrono::milliseconds(server.deadline),
                                   std::chrono::milliseconds(server.states_timeout ? kPatience : 0));
             refusals += !ticket;
             if (!ticket) continue;
@@ -105,7 +105,7 @@ class Simulation {
     void enter_again(Transaction& one) {
         backlog.finish(one.ticket, time());
         const std::chrono::milliseconds left(time_left(one));
-        one.ticket = backlog.try_enter(time(), left, one.ticket.pass + 1).value();
+        one.ticket = backlog.enter_again(time(), left, one.ticket.passes);
     }
     void give_up() {
         if (server.finishes_dead_calls) return;
@@ -240,6 +240,29 @@ TEST(Backlog, AHungJobDoesNotEndTheSparingOfTheOthers) {
         ASSERT_TRUE(simulation.backlog.try_enter(simulation.time(), kTimeOfJobs)) << count;
     simulation.run(100, 1);
     EXPECT_GT(simulation.refusals, refusals);
+}
+
+TEST(Backlog, TheTimeOfAMissIsItsDeadlineHoweverManyPassesItHasMade) {
+    constexpr std::chrono::milliseconds kDeadline{kPatience};
+    Simulation simulation({.is_steady = true});
+    simulation.run(100, 10);
+    const auto last_pass =
+        simulation.backlog.enter_again(simulation.time(), kDeadline, {3, simulation.time()});
+    simulation.backlog.miss(last_pass, last_pass.deadline(), last_pass.deadline());
+    for (int count = 0; count < 100; ++count)
+        ASSERT_TRUE(simulation.backlog.try_enter(simulation.time(), 2 * kDeadline)) << count;
+}
+
+TEST(Backlog, AJobIsStillSparedInALatePass) {
+    constexpr std::chrono::milliseconds kTimeOfJobs{3 * kPatience}, kLeft{kPatience};
+    Simulation simulation({.is_steady = true});
+    simulation.run(100, 10);
+    const auto first = simulation.backlog.try_enter(simulation.time(), kTimeOfJobs).value();
+    simulation.backlog.finish(first, simulation.time());
+    simulation.run(100, 2);
+    const uint64_t length = simulation.backlog.queue_length();
+    simulation.backlog.enter_again(simulation.time(), kLeft, first.passes);
+    EXPECT_EQ(simulation.backlog.queue_length(), length);
 }
 
 // Refusals would hit the patient callers among them too.
@@ -717,7 +740,7 @@ TEST(Backlog, CallsThatAreCancelledForOtherReasonsAreNoOverload) {
             }
             if (step % 5 != 0) continue;
             const auto ticket =
-                backlog.try_enter(now, std::chrono::minutes(1), 1, milliseconds(cancelled_after));
+                backlog.try_enter(now, std::chrono::minutes(1), milliseconds(cancelled_after));
             ASSERT_TRUE(ticket) << cancelled_after << " ms, step " << step;
             ends.emplace(step + 100, std::pair(*ticket, random() % 10 != 0));
         }

@@ -22,18 +22,28 @@ std::optional<Admission::Rejection> Admission::try_open(NodeId client, const Fir
                          "client " + text_of(client) + " has " + std::to_string(transactions_max_) +
                              " transactions open at node " + text_of(self_) +
                              ", which is the limit: end one first"};
-    if (Backlog* const backlog = backlog_of(call.method)) {
-        const auto ticket = backlog->try_enter(call.now, call.time_left, call.number, call.timeout);
-        if (!ticket)
-            return Rejection{Refused::overload, Errc::aborted,
-                             "node " + text_of(self_) + " is overloaded with calls of " +
-                                 in_quotes(std::string(call.method)) +
-                                 ": most recent transactions have not ended in time" +
-                                 std::string(kRetryCanHelp)};
-        place = {backlog, *ticket};
-    }
+    if (!try_enter_backlog(call, place))
+        return Rejection{Refused::overload, Errc::aborted,
+                         "node " + text_of(self_) + " is overloaded with calls of " +
+                             in_quotes(std::string(call.method)) +
+                             ": most recent transactions have not ended in time" +
+                             std::string(kRetryCanHelp)};
     ++open_[client];
     return {};
+}
+
+// A transaction counts only in the Backlog of its first call. No other one could have refused it.
+bool Admission::try_enter_backlog(const FirstCall& call, BacklogPlace& place) {
+    Backlog* const backlog = backlog_of(call.method);
+    if (backlog == nullptr) return true;
+    if (call.number > 1) {
+        if (const auto earlier = earlier_passes_.find(call.tid, *backlog))
+            place = {backlog, backlog->enter_again(call.now, call.time_left, *earlier)};
+        return true;
+    }
+    const auto ticket = backlog->try_enter(call.now, call.time_left, call.timeout);
+    if (ticket) place = {backlog, *ticket};
+    return ticket.has_value();
 }
 
 // A gRPC server may accept any name.
@@ -44,11 +54,12 @@ Backlog* Admission::backlog_of(std::string_view method) {
     return &backlogs_[std::string(method)];
 }
 
-void Admission::on_closed(NodeId client, const BacklogPlace& place) {
+void Admission::on_closed(NodeId client, const Tid& tid, const BacklogPlace& place) {
     const Backlog::Time now = executor_.now();
     std::lock_guard lock(mutex_);
     count_closed(client);
     if (place.backlog == nullptr) return;
+    earlier_passes_.remember(tid, *place.backlog, place.ticket.passes);
     if (place.is_miss)
         place.backlog->miss(place.ticket, place.given_up.value_or(now), now);
     else if (place.given_up || now - place.ticket.arrived >= place.ticket.time_left)

@@ -18,6 +18,7 @@
 #include "cinnabar/status.hpp"
 #include "node/operator/reporter.hpp"
 #include "node/remote/backlog.hpp"
+#include "node/remote/earlier_passes.hpp"
 #include "node/transport_types.hpp"
 #include "seam/executor.hpp"
 
@@ -45,6 +46,7 @@ class Admission {
 
     // The first call of a transaction. One without a method is not subject to overload.
     struct FirstCall {
+        Tid tid;
         std::string_view method;
         Backlog::Time now;
         std::chrono::milliseconds time_left;
@@ -53,7 +55,7 @@ class Admission {
     };
     // Counts another open transaction of the client, or returns why it may not have one.
     std::optional<Rejection> try_open(NodeId client, const FirstCall& call, BacklogPlace& place);
-    void on_closed(NodeId client, const BacklogPlace& place);
+    void on_closed(NodeId client, const Tid& tid, const BacklogPlace& place);
     // The transaction has not begun after all.
     void on_refused(NodeId client, const BacklogPlace& place);
     void report(NodeCounters& counters) const;
@@ -72,6 +74,7 @@ class Admission {
         Executor::Clock::time_point window_end;
     };
 
+    bool try_enter_backlog(const FirstCall& call, BacklogPlace& place);
     Backlog* backlog_of(std::string_view method);
     void count_closed(NodeId client);
 
@@ -84,6 +87,7 @@ class Admission {
     std::map<NodeId, uint64_t, std::less<>, Recycling<std::pair<const NodeId, uint64_t>>>
         open_;  // A client without open transactions has no entry.
     std::map<std::string, Backlog, std::less<>> backlogs_;  // None is ever removed.
+    EarlierPasses earlier_passes_;
     bool is_draining_ = false;
     std::array<Refusals, std::size(kRefusedNames)> refusals_;
 };

@@ -68,21 +68,37 @@ bool Backlog::Evidence::refutes(const Overload& overload) const {
     return latest - since >= kWaitsThatRefute * overload.patience_for_all_passes();
 }
 
-std::optional<Backlog::Ticket> Backlog::try_enter(Time now, Duration time_left, uint32_t pass,
-                                                  Duration timeout) {
+std::optional<Backlog::Ticket> Backlog::try_enter(Time now, Duration time_left, Duration timeout) {
     const Duration time_of_call = timeout == Duration{} ? time_left : std::min(timeout, time_left);
-    if (overload_ && now >= overload_->until) overload_.reset();
-    if (overload_) {
-        if (time_of_call > kTimeThatSuffices * overload_->time_of_misses)
-            return Ticket{0, finished_, now, time_left, pass, time_of_call};
-        if (pass == 1 && !is_within_limit(now, time_left)) {
-            overload_->until = recent_until(now, overload_->patience_for_all_passes());
-            return {};
-        }
-        overload_->last_admission = now;
-        overload_->count_pass(pass, now);
+    const Ticket ticket{0, finished_, now, time_left, {1, now}, time_of_call};
+    end_expired_overload(now);
+    if (is_spared(ticket)) return ticket;
+    if (overload_ && !is_within_limit(now, time_left)) {
+        overload_->until = recent_until(now, overload_->patience_for_all_passes());
+        return {};
     }
-    return Ticket{++arrivals_, finished_, now, time_left, pass, time_of_call};
+    return enqueue(ticket);
+}
+
+// The timeout of a later call does not count, because a first call does not show it.
+Backlog::Ticket Backlog::enter_again(Time now, Duration time_left, const Passes& earlier) {
+    const Passes passes{earlier.count + 1, earlier.began};
+    const Ticket ticket{0, finished_, now, time_left, passes, time_left};
+    end_expired_overload(now);
+    return is_spared(ticket) ? ticket : enqueue(ticket);
+}
+
+bool Backlog::is_spared(const Ticket& ticket) const {
+    return overload_ && ticket.time_of_passes() > kTimeThatSuffices * overload_->time_of_misses;
+}
+
+Backlog::Ticket Backlog::enqueue(Ticket ticket) {
+    ticket.number = ++arrivals_;
+    if (overload_) {
+        overload_->last_admission = ticket.arrived;
+        overload_->count_pass(ticket.passes.count, ticket.arrived);
+    }
+    return ticket;
 }
 
 bool Backlog::is_within_limit(Time now, Duration time_left) const {
@@ -154,7 +170,7 @@ void Backlog::miss(const Ticket& ticket, Time given_up, Time now) {
     // A call that was cancelled at once counts here too, since its handler can hold up the queue.
     overrun_.add(given_up, now, work_at_most(waited));
     if (!has_waited_long(ticket, waited, now)) return;
-    if (overload_ && now >= overload_->until) overload_.reset();
+    end_expired_overload(now);
     const bool was_limited = overload_ && ticket.arrived > overload_->began;
     // The limit is judged by the transactions that it has admitted.
     if (was_limited && evidence_.since <= overload_->began) evidence_ = {};
@@ -202,12 +218,10 @@ void Backlog::note_evidence(const Ticket& ticket, Duration waited, Time now) {
         now - evidence_.latest > kRecent * std::max(waited, evidence_.mean_wait()))
         evidence_ = {.since = now};
     evidence_.latest = now;
-    evidence_.excess += 1 + kMissesForEachFinish * (ticket.pass - 1);
+    evidence_.excess += 1 + kMissesForEachFinish * (ticket.passes.count - 1);
     ++evidence_.misses;
     evidence_.waited += waited;
-    const Duration earlier_passes = (ticket.pass - 1) * std::max(waited, slowest_.stay());
-    evidence_.time_of_misses =
-        std::max(evidence_.time_of_misses, earlier_passes + ticket.time_of_call);
+    evidence_.time_of_misses = std::max(evidence_.time_of_misses, ticket.time_of_passes());
     if (ticket.lock_queue >= kLongLockQueue) evidence_.got_lock = true;
     if (newest_arrived_ > ticket.arrived + kDistanceThatBypasses * waited)
         evidence_.was_bypassed = true;
@@ -262,6 +276,10 @@ void Backlog::begin_overload(Time now) {
                  .last_relapse = now,
                  .last_admission = now,
                  .until = recent_until(now, patience)};
+}
+
+void Backlog::end_expired_overload(Time now) {
+    if (overload_ && now >= overload_->until) overload_.reset();
 }
 
 void Backlog::overtake_up_to(uint64_t number) {

@@ -10,8 +10,8 @@
 // have been lucky at an unfair mutex. A *miss* is a transaction of the queue that was given up
 // during a call, at about its deadline or the timeout of its first call.
 //
-// A node forgets a transaction whose call has left nothing behind, so its next call enters again.
-// Such a call is never refused, and a new transaction must have time for all its passes.
+// A node forgets a transaction whose call has left nothing behind, so its next call of the same
+// name enters again. That is never refused, and a new transaction must have time for all passes.
 //
 // Nothing is refused before all of these have been observed:
 //   1. More than three in four transactions have been misses, for some time.
@@ -52,12 +52,17 @@ class Backlog {
     using Time = std::chrono::steady_clock::time_point;
     using Duration = std::chrono::duration<double>;
 
+    // A transaction's passes through this Backlog so far.
+    struct Passes {
+        uint32_t count = 1;
+        Time began = {};
+    };
     struct Ticket {
         uint64_t number = 0;  // It is 0 for a spared transaction.
         uint64_t finished_before = 0;
         Time arrived = {};
         Duration time_left{};
-        uint32_t pass = 1;
+        Passes passes = {};       // They include this one.
         Duration time_of_call{};  // It is shorter than `time_left` if the call has a timeout.
         // Its last wait for a lock began with this many writers waiting. It is 0 without a grant.
         uint32_t lock_queue = 0;
@@ -65,16 +70,19 @@ class Backlog {
 
         // Another call has arrived, to which the timeout of the first does not apply.
         void forget_timeout() { time_of_call = time_left; }
+        // The caller waits for so long, counted from the first pass.
+        Duration time_of_passes() const { return arrived - passes.began + time_of_call; }
         Time deadline() const { return arrived + std::chrono::round<Time::duration>(time_left); }
     };
     // A binding that rounds the time left may end a call so much before its deadline.
     static constexpr std::chrono::milliseconds kRounding{3};
 
-    // `pass` is the number of the transaction's call to this node, from 1. `timeout` is that of
-    // the call, or 0. It returns nothing if the transaction is refused. Each ticket goes to one of
-    // the next three.
-    std::optional<Ticket> try_enter(Time now, Duration time_left, uint32_t pass = 1,
-                                    Duration timeout = {});
+    // `timeout` is that of the call, or 0. It returns nothing if the transaction is refused.
+    std::optional<Ticket> try_enter(Time now, Duration time_left, Duration timeout = {});
+    Ticket enter_again(Time now, Duration time_left, const Passes& earlier);
+
+    // Each ticket goes to one of these three.
+
     // The transaction has ended in time, with any outcome.
     void finish(const Ticket& ticket, Time now);
     void miss(const Ticket& ticket, Time given_up, Time now);
@@ -131,6 +139,8 @@ class Backlog {
         uint64_t first_number = UINT64_MAX;
     };
 
+    bool is_spared(const Ticket& ticket) const;
+    Ticket enqueue(Ticket ticket);
     bool is_within_limit(Time now, Duration time_left) const;
     bool has_outlasted_misses(Duration stay) const;
     void note_slowest(const Ticket& ticket, bool is_in_order, Time now);
@@ -143,6 +153,7 @@ class Backlog {
     bool is_moving(Time now) const;
     bool has_left_swamped_lock(const Ticket& ticket, Duration waited) const;
     void begin_overload(Time now);
+    void end_expired_overload(Time now);
     void overtake_up_to(uint64_t number);
 
     uint64_t arrivals_ = 0, finished_ = 0;

@@ -194,7 +194,7 @@ Result<void> Remote::admit(const Call& call, std::string_view method) {
                             text_of(tid.birth.node) +
                             ", or its pool was recreated and not opened as restored");
         if (const auto rejection = to_.admission.try_open(
-                client, {method, now, call.time_left, call.tag.number, call.timeout}, place)) {
+                client, {tid, method, now, call.time_left, call.tag.number, call.timeout}, place)) {
             lock.unlock();
             return to_.admission.refuse(rejection->why, rejection->code, rejection->message);
         }

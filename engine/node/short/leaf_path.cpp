@@ -302,7 +302,7 @@ Actions LeafPath::take_resumed(Branch& branch) const {
 
 void LeafPath::close(Branch& branch) const {
     CNB_CHECK(branch.attached.empty() && branch.client == branch.tid.birth.node);
-    to_.admission.on_closed(branch.client, branch.place);
+    to_.admission.on_closed(branch.client, branch.tid, branch.place);
     to_.log.forget(branch.tid);
     to_.table.close_branch(branch);
 }

@@ -1,6 +1,7 @@
 """A server that gets more transactions than it can finish."""
 import asyncio
 import contextlib
+import itertools
 import threading
 import time
 
@@ -22,7 +23,7 @@ def pause_of(request):
 
 
 @contextlib.asynccontextmanager
-async def nodes(pool, kind):
+async def nodes(pool, kind, client_pool=None):
     async def on_hot_key(request):
         await keys.write_async(request, "hot", [b""])
         await asyncio.sleep(WORK + pause_of(request))
@@ -36,7 +37,7 @@ async def nodes(pool, kind):
 
     keys, mutex = Keys("keys"), threading.Lock()
     async with (cnb.RpcNode(pool, [keys], plain_text=True) as server,
-                cnb.RpcNode(None, peers=SERVER, plain_text=True) as client):
+                cnb.RpcNode(client_pool, id=2, peers=SERVER, plain_text=True) as client):
         server.handle("work", {"hot_key": on_hot_key, "mutex": under_mutex}[kind])
         server.handle("own_key", on_own_key)
         server.handle("other", lambda request: None)
@@ -125,24 +126,32 @@ def test_cancelled_calls_without_a_timeout_cause_no_refusal(pool):
     asyncio.run(main())
 
 
-def test_timeouts_of_later_calls_cause_no_refusal(pool):
-    """When its first call arrives, such a transaction looks like one whose later calls wait."""
+@pytest.mark.parametrize("first, deadline, timeout", [
+    ("own_key", 60, PATIENCE), ("other", 60, PATIENCE), ("other", PATIENCE, None)])
+def test_transactions_that_begin_with_another_handler_cause_no_refusal(pool, first, deadline,
+                                                                       timeout):
+    """The server forgets a transaction after a call of `other`, if the client has a log. Refusals
+    of `work` would not shorten the queue, and would hit callers that can outlast it."""
     async def hasty(client):
         try:
-            async with client.begin(60) as transaction:
-                await client.call_async(transaction, SERVER, "own_key", timeout=PATIENCE)
-                await client.call_async(transaction, SERVER, "work", b"0", timeout=PATIENCE)
+            async with client.begin(deadline) as transaction:
+                await client.call_async(transaction, SERVER, first, timeout=timeout)
+                await client.call_async(transaction, SERVER, "work", b"0", timeout=timeout)
         except cnb.Error as error:
             errors.append(error)
 
     async def main():
-        async with nodes(pool, "hot_key") as (server, client), asyncio.TaskGroup() as group:
-            while len(errors) < 100:
-                group.create_task(hasty(client))
-                await asyncio.sleep(WORK / 3)
+        cnb.create("client", pool_bytes=12 << 20, segment_bytes=64 << 10)
+        async with nodes(pool, "hot_key", "client") as (server, client):
+            async with asyncio.TaskGroup() as group:
+                while len(errors) < 200:
+                    group.create_task(hasty(client))
+                    if next(arrivals) % 20 == 0:
+                        group.create_task(transact(client, deadline=2 * PATIENCE))
+                    await asyncio.sleep(WORK / 3)
             assert server.counters()["refused"]["overload"] == 0
 
-    errors = []
+    errors, arrivals = [], itertools.count()
     asyncio.run(main())
 
 
