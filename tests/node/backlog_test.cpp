@@ -105,7 +105,7 @@ class Simulation {
     void enter_again(Transaction& one) {
         backlog.finish(one.ticket, time());
         const std::chrono::milliseconds left(time_left(one));
-        one.ticket = backlog.enter_again(time(), left, one.ticket.passes);
+        one.ticket = backlog.enter_again(time(), left, one.ticket.passes_after(time()));
     }
     void give_up() {
         if (server.finishes_dead_calls) return;
@@ -249,6 +249,24 @@ TEST(Backlog, TheTimeOfAMissIsItsDeadlineHoweverManyPassesItHasMade) {
     const auto last_pass =
         simulation.backlog.enter_again(simulation.time(), kDeadline, {3, simulation.time()});
     simulation.backlog.miss(last_pass, last_pass.deadline(), last_pass.deadline());
+    for (int count = 0; count < 100; ++count)
+        ASSERT_TRUE(simulation.backlog.try_enter(simulation.time(), 2 * kDeadline)) << count;
+}
+
+// A session works for two seconds between its passes, and then has as much time as the others.
+TEST(Backlog, TheTimeBetweenPassesIsNoPartOfTheTimeOfAMiss) {
+    constexpr std::chrono::milliseconds kDeadline{kPatience};
+    Simulation simulation({.is_steady = true});
+    const auto first = simulation.backlog.try_enter(simulation.time(), 3 * kDeadline).value();
+    simulation.backlog.finish(first, simulation.time());
+    const Backlog::Passes earlier = first.passes_after(simulation.time());
+    simulation.run(0, 1);
+    simulation.run(100, 1);
+    const auto second = simulation.backlog.enter_again(simulation.time(), kDeadline, earlier);
+    simulation.run(100, 1);
+    simulation.backlog.miss(second, second.deadline(), simulation.time());
+    simulation.run(100, 2);
+    EXPECT_GT(simulation.refusals, 0U);
     for (int count = 0; count < 100; ++count)
         ASSERT_TRUE(simulation.backlog.try_enter(simulation.time(), 2 * kDeadline)) << count;
 }

@@ -33,6 +33,7 @@ std::optional<Admission::Rejection> Admission::try_open(NodeId client, const Fir
 }
 
 // A transaction counts only in the Backlog of its first call. No other one could have refused it.
+// Each caller numbers its calls by itself, and begins again if it has forgotten the transaction.
 bool Admission::try_enter_backlog(const FirstCall& call, BacklogPlace& place) {
     Backlog* const backlog = backlog_of(call.method);
     if (backlog == nullptr) return true;
@@ -59,7 +60,7 @@ void Admission::on_closed(NodeId client, const Tid& tid, const BacklogPlace& pla
     std::lock_guard lock(mutex_);
     count_closed(client);
     if (place.backlog == nullptr) return;
-    earlier_passes_.remember(tid, *place.backlog, place.ticket.passes);
+    earlier_passes_.remember(tid, *place.backlog, place.ticket.passes_after(now));
     if (place.is_miss)
         place.backlog->miss(place.ticket, place.given_up.value_or(now), now);
     else if (place.given_up || now - place.ticket.arrived >= place.ticket.time_left)

@@ -82,14 +82,16 @@ std::optional<Backlog::Ticket> Backlog::try_enter(Time now, Duration time_left, 
 
 // The timeout of a later call does not count, because a first call does not show it.
 Backlog::Ticket Backlog::enter_again(Time now, Duration time_left, const Passes& earlier) {
-    const Passes passes{earlier.count + 1, earlier.began};
+    const Passes passes{earlier.count + 1, earlier.began, earlier.stayed};
     const Ticket ticket{0, finished_, now, time_left, passes, time_left};
     end_expired_overload(now);
     return is_spared(ticket) ? ticket : enqueue(ticket);
 }
 
+// A transaction that was spared in its first pass is also spared in its last.
 bool Backlog::is_spared(const Ticket& ticket) const {
-    return overload_ && ticket.time_of_passes() > kTimeThatSuffices * overload_->time_of_misses;
+    const Duration time = ticket.arrived - ticket.passes.began + ticket.time_of_call;
+    return overload_ && time > kTimeThatSuffices * overload_->time_of_misses;
 }
 
 Backlog::Ticket Backlog::enqueue(Ticket ticket) {
@@ -221,7 +223,8 @@ void Backlog::note_evidence(const Ticket& ticket, Duration waited, Time now) {
     evidence_.excess += 1 + kMissesForEachFinish * (ticket.passes.count - 1);
     ++evidence_.misses;
     evidence_.waited += waited;
-    evidence_.time_of_misses = std::max(evidence_.time_of_misses, ticket.time_of_passes());
+    evidence_.time_of_misses =
+        std::max(evidence_.time_of_misses, ticket.passes.stayed + ticket.time_of_call);
     if (ticket.lock_queue >= kLongLockQueue) evidence_.got_lock = true;
     if (newest_arrived_ > ticket.arrived + kDistanceThatBypasses * waited)
         evidence_.was_bypassed = true;

@@ -56,6 +56,7 @@ class Backlog {
     struct Passes {
         uint32_t count = 1;
         Time began = {};
+        Duration stayed{};  // in those that have ended, without the time between them
     };
     struct Ticket {
         uint64_t number = 0;  // It is 0 for a spared transaction.
@@ -70,8 +71,9 @@ class Backlog {
 
         // Another call has arrived, to which the timeout of the first does not apply.
         void forget_timeout() { time_of_call = time_left; }
-        // The caller waits for so long, counted from the first pass.
-        Duration time_of_passes() const { return arrived - passes.began + time_of_call; }
+        Passes passes_after(Time ended) const {
+            return {passes.count, passes.began, passes.stayed + (ended - arrived)};
+        }
         Time deadline() const { return arrived + std::chrono::round<Time::duration>(time_left); }
     };
     // A binding that rounds the time left may end a call so much before its deadline.
