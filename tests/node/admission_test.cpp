@@ -48,6 +48,20 @@ TEST(Admission, ATransactionCountsOnlyForTheMethodOfItsFirstCall) {
     EXPECT_EQ(pass_of(parts.admission, 1, 4, "look_up"), 3u);
 }
 
+TEST(Admission, AddsUpTheStaysOfATransactionWithoutTheTimeBetweenThem) {
+    Parts parts;
+    const Tid tid{{{2}, 1}, 1};
+    for (uint32_t number = 1; number <= 3; ++number) {
+        BacklogPlace place;
+        ASSERT_FALSE(parts.admission.try_open(
+            {2}, {tid, "work", parts.executor.now(), milliseconds(1000), number}, place));
+        EXPECT_NEAR(place.ticket.passes.stayed.count(), 0.1 * (number - 1), 1e-6);
+        parts.executor.advance(milliseconds(100));
+        parts.admission.on_closed({2}, tid, place);
+        parts.executor.advance(milliseconds(50));
+    }
+}
+
 TEST(Admission, HundredsOfTransactionsCanBeBetweenTwoCalls) {
     Parts parts;
     for (uint64_t sequence = 1; sequence <= 10'000; ++sequence)
