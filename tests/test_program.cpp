@@ -28,3 +28,11 @@ std::string in_build_tree(std::string_view path) {
 extern "C" const char* __lsan_default_suppressions() {
     return "leak:libuct.so\n";
 }
+
+// OpenSSL caches a certificate's key identifiers at its first use, and publishes them with an
+// atomic store. ThreadSanitizer cannot see that store in Debian's library, so it reports a race if
+// two handshakes compare the identifiers of one authority.
+// NOLINTNEXTLINE(*-reserved-identifier,cert-dcl*,readability-identifier-naming)
+extern "C" const char* __tsan_default_suppressions() {
+    return "race:ASN1_STRING_cmp\n";
+}
