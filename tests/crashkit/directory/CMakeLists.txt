@@ -8,6 +8,10 @@ cinnabar_test(directory SOURCES asynchronous_test.cpp explanation_test.cpp libra
                                 model_test.cpp random_test.cpp restarted_calls_test.cpp
                                 similar_names_test.cpp
               LIBRARIES crash_directory LABELS crash UNOPTIMISED)
+if(TARGET cinnabar_crash_command)
+    cinnabar_test(activity SOURCES activity_test.cpp LIBRARIES crash_command LABELS crash
+                  UNOPTIMISED)
+endif()
 
 if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
     add_executable(stores stores.cpp)

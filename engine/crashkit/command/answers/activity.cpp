@@ -77,14 +77,18 @@ class Look {
   private:
     Activity add_thread(const std::filesystem::path& thread) {
         char state = 'Z';  // The thread may be gone.
+        bool is_traced = true, is_only_thread = false;
         switches_ += thread.native();
         std::ifstream status(thread / "status");
         for (std::string line; std::getline(status, line);) {
             constexpr std::string_view kState = "State:\t";
             if (line.starts_with(kState)) state = line[kState.size()];
+            if (line == "TracerPid:\t0") is_traced = false;
+            if (line == "Threads:\t1") is_only_thread = true;
             if (line.find("_ctxt_switches:") != line.npos) switches_ += line;
         }
-        if (state == 'Z') return Activity::sleeps;
+        // A parent learns of a traced process's end only when the tracer has, and goes on then.
+        if (state == 'Z') return is_traced && is_only_thread ? Activity::works : Activity::sleeps;
         if (state != 'S') return Activity::works;
         long call = -1;
         uint64_t first_argument = 0;
