@@ -1,4 +1,6 @@
 // Tests that an overloaded gRPC server tells patient callers from those with a short timeout.
+#include <algorithm>
+#include <chrono>
 #include <mutex>
 #include <stop_token>
 #include <thread>
@@ -13,15 +15,31 @@ using Overloaded = IpcTest;
 INSTANTIATE_TEST_SUITE_P(Ipc, Overloaded, testing::Values(log_test::kCacheLine),
                          log_test::medium_name);
 
+// Serves its callers one at a time, in the order of their arrival. On a busy machine, so many new
+// callers would pass those that wait for a plain mutex that the node would see no overload.
+class FairQueue {
+  public:
+    void work_for(milliseconds work) {
+        std::unique_lock lock(mutex_);
+        const Clock::time_point end = free_at_ = std::max(free_at_, Clock::now()) + work;
+        lock.unlock();
+        std::this_thread::sleep_until(end);
+    }
+
+  private:
+    using Clock = std::chrono::steady_clock;
+
+    std::mutex mutex_;
+    Clock::time_point free_at_;
+};
+
 // All transactions have the same deadline.
 TEST_P(Overloaded, RefusesNoCallWithAFarLongerTimeout) {
     constexpr milliseconds kWork{20}, kShortTimeout{300}, kLongTimeout{50'000};
-    std::mutex mutex;
+    FairQueue queue;
     Branch server(town_, {2}, {});
     server.before_reply = [&](grpc::ServerContext& context) {
-        if (!server.node->current(context)) return;
-        const std::lock_guard lock(mutex);
-        std::this_thread::sleep_for(kWork);
+        if (server.node->current(context)) queue.work_for(kWork);
     };
     const auto from = client({{2}});
     const auto transact = [&](milliseconds timeout) {
