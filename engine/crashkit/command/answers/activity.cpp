@@ -58,12 +58,13 @@ class Look {
   public:
     Look(pid_t first, ino_t input) : input_(input) {
         for (std::vector processes{first}; !processes.empty();) {
-            const std::string threads = "/proc/" + std::to_string(processes.back()) + "/task";
+            const std::string process = std::to_string(processes.back());
+            const std::string threads = "/proc/" + process + "/task";
             processes.pop_back();
             std::error_code error;
             for (std::filesystem::directory_iterator at(threads, error), end; !error && at != end;
                  at.increment(error)) {
-                most_ = std::max(most_, add_thread(at->path()));
+                most_ = std::max(most_, add_thread(at->path(), at->path().filename() == process));
                 std::ifstream children(at->path() / "children");
                 for (pid_t child = 0; children >> child;) processes.push_back(child);
             }
@@ -75,20 +76,22 @@ class Look {
     bool has_same_switches(const Look& other) const { return switches_ == other.switches_; }
 
   private:
-    Activity add_thread(const std::filesystem::path& thread) {
+    Activity add_thread(const std::filesystem::path& thread, bool is_main_thread) {
         char state = 'Z';  // The thread may be gone.
-        bool is_traced = true, is_only_thread = false;
+        bool is_traced = false, is_only_thread = false;
         switches_ += thread.native();
         std::ifstream status(thread / "status");
         for (std::string line; std::getline(status, line);) {
             constexpr std::string_view kState = "State:\t";
             if (line.starts_with(kState)) state = line[kState.size()];
-            if (line == "TracerPid:\t0") is_traced = false;
+            if (line.starts_with("TracerPid:")) is_traced = line != "TracerPid:\t0";
             if (line == "Threads:\t1") is_only_thread = true;
             if (line.find("_ctxt_switches:") != line.npos) switches_ += line;
         }
         // A parent learns of a traced process's end only when the tracer has, and goes on then.
-        if (state == 'Z') return is_traced && is_only_thread ? Activity::works : Activity::sleeps;
+        // The tracer can reap the main thread only after all the others.
+        const bool awaits_tracer = is_traced && (is_only_thread || !is_main_thread);
+        if (state == 'Z') return awaits_tracer ? Activity::works : Activity::sleeps;
         if (state != 'S') return Activity::works;
         long call = -1;
         uint64_t first_argument = 0;
