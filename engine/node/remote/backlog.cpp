@@ -88,7 +88,7 @@ Backlog::Ticket Backlog::enter_again(Time now, Duration time_left, const Passes&
     return is_spared(ticket) ? ticket : enqueue(ticket);
 }
 
-// A transaction that was spared in its first pass is also spared in its last.
+// The time counts from the first pass, so a transaction stays spared as its deadline nears.
 bool Backlog::is_spared(const Ticket& ticket) const {
     const Duration time = ticket.arrived - ticket.passes.began + ticket.time_of_call;
     return overload_ && time > kTimeThatSuffices * overload_->time_of_misses;
