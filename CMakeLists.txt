@@ -1,6 +1,6 @@
 # The whole of cinnabar: options, flags of our own code, and the folders.
 cmake_minimum_required(VERSION 3.25)
-project(cinnabar VERSION 0.6.0 LANGUAGES CXX
+project(cinnabar VERSION 0.7.0 LANGUAGES CXX
         DESCRIPTION "A transactional log engine on storage-class memory")
 
 include(tools/cmake/processor.cmake)
