@@ -32,6 +32,7 @@ struct HeldAttempt final : Object {
 
 void take_node_options(NodeOptions& options, const cnb_node_options& stated) {
     options.restored = stated.restored != 0;
+    options.early_return = stated.early_return != 0;
     options.log = open_options_of(stated.log, InCallback::a_node);
     take(options.id.value, stated.id);
     take(options.deadline, stated.deadline_ms);
@@ -68,7 +69,8 @@ constinit const Kind HeldNode::kKind{.name = "node", .has_threads = true};
 void open_node(const cnb_node_options* given, NodeOptions options, cnb_node*& place,
                const std::function<void(const NodeOptions&, HeldNode&)>& open) {
     const cnb_node_options stated = grown_options_of(given, offsetof(cnb_node_options, on_notice),
-                                                     offsetof(cnb_node_options, lock_timeout_ms));
+                                                     offsetof(cnb_node_options, lock_timeout_ms),
+                                                     offsetof(cnb_node_options, early_return));
     take_node_options(options, stated);
     auto held = std::make_unique<HeldNode>();
     try {
@@ -150,6 +152,10 @@ int32_t cnb_node_on_end(cnb_node* node, cnb_tid tid, uint32_t when,
     });
 }
 
+int32_t cnb_node_doom(cnb_node* node, cnb_tid tid) {
+    return guarded([&] { Pin<HeldNode>(node)->value->doom(tid_from(tid)); });
+}
+
 int32_t cnb_node_remove_participant(cnb_node* node, const char* name) {
     return guarded([&] { must(Pin<HeldNode>(node)->value->remove_service(given(name, "name"))); });
 }
@@ -182,7 +188,23 @@ int32_t cnb_transaction_commit_async(cnb_transaction* transaction, cnb_completio
 }
 
 int32_t cnb_transaction_abort(cnb_transaction* transaction) {
-    return guarded([&] { Pin<HeldTransaction>(transaction)->value.abort(); });
+    return guarded([&] {
+        const Pin<HeldTransaction> held(transaction);
+        held->value.abort();
+        must(held->value.confirm_reads());
+    });
+}
+
+int32_t cnb_transaction_abort_async(cnb_transaction* transaction, cnb_completion done,
+                                    void* context) {
+    return guarded([&] {
+        const Pin<HeldTransaction> held(transaction);
+        given(done, "done");
+        held->value.abort_async([=](Result<void> result) {
+            const InCallback inside(InCallback::a_node);
+            done(context, guarded([&] { must(std::move(result)); }));
+        });
+    });
 }
 
 int32_t cnb_transaction_get_end(cnb_transaction* transaction, uint32_t* outcome,
@@ -198,6 +220,7 @@ int32_t cnb_transaction_get_end(cnb_transaction* transaction, uint32_t* outcome,
 int32_t cnb_run_transaction(cnb_node* node, uint32_t patience_ms,
                             int32_t (*body)(void* context, cnb_tid tid), void* context) {
     int32_t of_body = CNB_OK;  // It need not be one of CNB_E_*, so an Error cannot carry it.
+    Result<void> failure;
     const auto attempt = [&](const Tid& tid) -> Result<void> {
         of_body = CNB_OK;
         const Pin<HeldNode> still_open(node);  // A cnb_close() must not wait for all retries.
@@ -205,12 +228,15 @@ int32_t cnb_run_transaction(cnb_node* node, uint32_t patience_ms,
         const InCallback inside(InCallback::a_call);
         of_body = body(context, tid_for_c(tid));
         if (of_body >= 0) return {};
-        return fail(error_of_callback(of_body, failed_before));
+        return failure = fail(error_of_callback(of_body, failed_before));
     };
     const int32_t result = guarded([&] {
         const Pin<HeldNode> held(node);
         given(body, "body");
-        must(run_transaction(*held->value, attempt, patience_from(patience_ms)));
+        Result<void> done = run_transaction(*held->value, attempt, patience_from(patience_ms));
+        // A failure of the log takes the place of the body's own error.
+        if (!done && !failure && done.error().code != failure.error().code) of_body = CNB_OK;
+        must(std::move(done));
     });
     return of_body < 0 ? of_body : result;
 }

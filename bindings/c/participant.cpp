@@ -142,7 +142,8 @@ int32_t cnb_participant_open(const cnb_participant_options* options,
         cnb_participant*& place = place_for(participant);
         const cnb_participant_options stated =
             grown_options_of(options, offsetof(cnb_participant_options, recover_in_pieces),
-                             offsetof(cnb_participant_options, votes_early));
+                             offsetof(cnb_participant_options, votes_early),
+                             offsetof(cnb_participant_options, has_lock_free_readers));
         make_handle<HeldParticipant>(place, nullptr, std::make_shared<Participant>(stated));
     });
 }
@@ -214,6 +215,10 @@ int32_t cnb_work_force(cnb_work* work) {
 
 int32_t cnb_work_doom(cnb_work* work) {
     return guarded([&] { Pin<HeldWork>(work)->value.doom(); });
+}
+
+int32_t cnb_work_note_write(cnb_work* work) {
+    return guarded([&] { Pin<HeldWork>(work)->value.note_write(); });
 }
 
 int32_t cnb_replay_next(cnb_replay* replay, cnb_written* written) {

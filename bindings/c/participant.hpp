@@ -55,6 +55,9 @@ class Participant final : public Service, public ServiceMember {
     Result<void> recover(Replay& replay) override;
     std::optional<Vote> vote(const Question& question) override;
     void end(const Tid& tid, Ending how) override;
+    bool has_lock_free_readers() const noexcept override {
+        return callbacks_.has_lock_free_readers != 0;
+    }
 
     const cnb_participant_options callbacks_;
 };

@@ -19,18 +19,6 @@
 using namespace cinnabar;  // NOLINT(google-build-using-namespace): as in the other servers.
 namespace fs = std::filesystem;
 
-// Keeps a transaction from committing, whatever its owner does.
-class Veto final : public Service {
-  public:
-    Veto() : Service("veto", ServiceClass::stateless) {}
-    void doom(const Tid& tid) {
-        if (auto work = enter(tid)) work->doom();
-    }
-
-  private:
-    void end(const Tid&, Ending) override {}
-};
-
 class Files final : public files::Files::Service {
   public:
     Files(const fs::path& path, std::vector<std::string> others)
@@ -54,7 +42,6 @@ class Files final : public files::Files::Service {
     }
 
     TransactionalFiles folder;
-    Veto veto;
     OldTransactions old;
     const std::vector<std::string> mirrors;
     GrpcNode* node = nullptr;
@@ -69,7 +56,7 @@ class Files final : public files::Files::Service {
             (void)node->wait_for(mirror, std::chrono::seconds(2));  // else the call says so
             grpc::ClientContext call;
             auto status = files::Files::NewStub(node->channel(mirror))->Write(&call, file, written);
-            if (!status.ok()) return veto.doom(tid), status;  // A mirror lacks the file.
+            if (!status.ok()) return status;  // This dooms the transaction, which has written.
         }
         return grpc::Status::OK;
     }
@@ -88,7 +75,7 @@ int main(int argc, char** argv) {
     std::error_code reported_at_open;
     fs::create_directory(argv[2], reported_at_open);
     Files files(argv[2], {argv + 4, argv + argc});
-    NodeOptions options{.id = *id, .services = {&files.folder, &files.veto, &files.old}};
+    NodeOptions options{.id = *id, .services = {&files.folder, &files.old}};
     options.on_alarm = [](const std::string& what) { std::fprintf(stderr, "%s\n", what.c_str()); };
     auto node = GrpcNode::open(pool, options, with_security({.peers = files.mirrors}));
     if (!node) return std::puts(node.error().message.c_str()), 1;

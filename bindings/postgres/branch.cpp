@@ -25,6 +25,12 @@ bool reports_changed_rows(const Rows& rows) {
                               tag.starts_with("DELETE") || tag.starts_with("MERGE"));
 }
 
+// These change no data. They also take no snapshot, which a probe after them would.
+bool is_setting_or_lock(const Rows& rows) {
+    const std::string& tag = rows.command;
+    return tag == "SET" || tag == "RESET" || tag == "SHOW" || tag == "LOCK TABLE";
+}
+
 // A violated constraint, a serialization failure and an earlier error are the program's business.
 bool is_ordinary_refusal(const Error& error) {
     const std::string_view sqlstate = sqlstate_of(error);
@@ -75,6 +81,22 @@ Result<Rows> Branch::execute(const std::string& sql, const std::vector<Value>& p
     if (!session_) stage_ = Stage::failed;
     has_written_ |= rows && reports_changed_rows(*rows);
     return rows;
+}
+
+// A SELECT can write through a function. Only the server knows that, and only for a whole branch.
+// Handlers are rare at the owner's node, so the probe is saved there.
+bool Branch::may_have_written(const Rows& rows) {
+    if (is_setting_or_lock(rows)) return false;
+    std::lock_guard lock(mutex_);
+    if (has_written_ || !parts_.is_owner_remote || stage_ != Stage::active || !session_)
+        return true;
+    session_->send(kProbe);
+    const auto answer = receive(&is_cancelled_);
+    if (!session_) stage_ = Stage::failed;
+    if (!answer) return true;
+    has_written_ = answer->values.at(0).at(0).has_value();
+    const bool has_foreign_tables = answer->values[0].at(1) != "0";
+    return has_written_ || has_foreign_tables;
 }
 
 // --- The first phase ----------------------------------------------------------------------------

@@ -38,6 +38,8 @@ class Branch {
 
     // Errors: as Database::execute.
     Result<Rows> execute(const std::string& sql, const std::vector<Value>& parameters);
+    // Call it after a statement has returned these rows. It may ask the server.
+    bool may_have_written(const Rows& rows);
     // Makes a running statement return, and refuses further ones. It does not wait.
     void cancel() { is_cancelled_ = true; }
 

@@ -149,7 +149,11 @@ Result<Rows> ResourceManager::execute(const Tid& tid, const std::string& sql,
     if (!work) return fail(work.error());
     auto rows = check_statement(sql, parameters)
                     .and_then([&] { return find_or_begin(tid); })
-                    .and_then([&](const auto& branch) { return branch->execute(sql, parameters); });
+                    .and_then([&](const auto& branch) {
+                        auto answer = branch->execute(sql, parameters);
+                        if (answer && branch->may_have_written(*answer)) work->note_write();
+                        return answer;
+                    });
     if (!rows && (rows.error().code != Errc::aborted || sqlstate_of(rows.error()).empty()))
         work->doom();
     return rows;

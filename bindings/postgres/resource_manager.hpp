@@ -46,6 +46,7 @@ class ResourceManager final : public Service {
     Result<void> recover(Replay& replay) override;
     std::optional<Vote> vote(const Question& question) override;
     void end(const Tid& tid, Ending how) override;
+    bool has_lock_free_readers() const noexcept override { return true; }
 
     Result<std::unique_ptr<Session>> connect(const std::string& name);
     Result<std::unique_ptr<Session>> first_session(SessionPool& pool) const;

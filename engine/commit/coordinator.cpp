@@ -67,7 +67,10 @@ std::vector<NodeId> Coordinator::awaited_votes() const {
 }
 
 void Coordinator::answer_inquiry(const NodeLife& from, const Decision& decision, const Step& step) {
-    if (decision.outcome != Outcome::undecided && (!is_withheld_ || awaits_ack(from)))
+    const bool must_wait =
+        (is_withheld_ && !awaits_ack(from)) ||
+        (applies_.holds_back(from.node) && !mutant(Mutant::owner_answered_early));
+    if (decision.outcome != Outcome::undecided && !must_wait)
         return step.out.send(from.node, Ended{step.tid, decision.outcome, decision.cause},
                              decision.lsn);
     if (std::ranges::find(inquirers_, from) == inquirers_.end()) inquirers_.push_back(from);
@@ -137,12 +140,20 @@ void Coordinator::announce_commit(const Reports& reports, Lsn decision, Lsn own_
     CNB_CHECK(!awaits_register_);
     for (const Report& report : reports) {
         const bool is_due = awaits_ack(report.node) || (report.told && !is_withheld_);
-        if (report.node != step.node.self && is_due)
-            step.out.send(report.node.node, Ended{step.tid, Outcome::committed, {}, report.node},
+        const NodeId to = report.node.node;
+        if (report.node != step.node.self && is_due && !applies_.holds_back(to))
+            step.out.send(to,
+                          Ended{step.tid, Outcome::committed, {}, report.node, applies_.awaits(to)},
                           decision);
     }
     if (pending_acks_.empty()) return forget(own_record, step);
     step.out.retry_later(step.tid);
+}
+
+void Coordinator::release_owner(Lsn decision, const Step& step) {
+    const NodeLife owner = applies_.end();
+    if (owner == step.node.self) return step.out.visible(step.tid);
+    step.out.send(owner.node, Ended{step.tid, Outcome::committed, {}, owner}, decision);
 }
 
 bool Coordinator::end_withholding(const Reports& reports, const NodeLife& owner, Lsn decision,
@@ -195,13 +206,15 @@ bool Coordinator::on_ack(const NodeLife& from, Lsn own_record, const Step& step)
 }
 
 void Coordinator::resend(const Decision& decision, const Step& step) const {
-    for (const Debt& ack : pending_acks_) resend_outcome(ack, decision, step);
+    for (const Debt& ack : pending_acks_)
+        if (!applies_.holds_back(ack.node.node)) resend_outcome(ack, decision, step);
     if (!pending_acks_.empty()) step.out.retry_later(step.tid);
 }
 
 void Coordinator::resend_to(NodeId node, const Decision& decision, const Step& step) const {
     for (const Debt& ack : pending_acks_)
-        if (ack.node.node == node) resend_outcome(ack, decision, step);
+        if (ack.node.node == node && !applies_.holds_back(node))
+            resend_outcome(ack, decision, step);
 }
 
 // A node without a log restarts under a new id, so its acknowledgement may never come.
@@ -251,6 +264,7 @@ bool Coordinator::remove_pending_ack(NodeId node) {
 // After this an inquiry is answered with a presumed abort, so no node may still need the outcome.
 void Coordinator::forget(Lsn own_record, const Step& step) {
     CNB_CHECK(pending_acks_.empty(), {"pending", pending_acks_.size()});
+    applies_.remove_all();
     const Store store = std::exchange(store_, Store::none);
     if (store == Store::log) step.out.append(Forgotten{step.tid});
     if (store == Store::decision_register)

@@ -24,6 +24,7 @@
 #include "base/json.hpp"
 #include "base/small_vector.hpp"
 #include "commit/call_tracker.hpp"
+#include "commit/pending_applies.hpp"
 #include "commit/protocol.hpp"
 #include "commit/roles.hpp"
 #include "commit/settle.hpp"
@@ -89,6 +90,11 @@ class Coordinator {
     // local or is the only one to be notified.
     void withhold_if_unlogged(const Reports& reports, const NodeLife& owner, const Step& step);
     bool is_withheld() const { return is_withheld_; }
+    // Begin this wait before announce_commit(). No message tells a remote owner of the commit
+    // until release_owner(), which ends it.
+    PendingApplies& applies() { return applies_; }
+    const PendingApplies& applies() const { return applies_; }
+    void release_owner(Lsn decision, const Step& step);
     void announce_commit(const Reports& reports, Lsn decision, Lsn own_record, const Step& step);
     // Announces a withheld commit to the other nodes if that is safe now. Returns false if it stays
     // withheld.
@@ -131,7 +137,8 @@ class Coordinator {
     // These nodes were told `in_progress`. They must hear of an abort even if no report names them.
     std::vector<NodeLife> inquirers_;
     Debts pending_acks_;
-    uint32_t retries_ = 0;  // Counted only while a node without a log has not acknowledged.
+    PendingApplies applies_;  // Its nodes are among those of pending_acks_.
+    uint32_t retries_ = 0;    // Counted only while a node without a log has not acknowledged.
     Store store_ = Store::none;
     bool awaits_register_ = false;
     bool is_withheld_ = false;

@@ -36,7 +36,11 @@ std::string text(const Commit& m) {
     return "commit " + list_of(m.reports);
 }
 std::string text(const Ended& m) {
-    return std::string(name_of(m.outcome)) + because(m.cause);
+    return std::string(name_of(m.outcome)) + because(m.cause) +
+           (m.wants_applied ? ", wants applied" : "");
+}
+std::string text(const Applied&) {
+    return "applied";
 }
 std::string text(const Acknowledged& m) {
     return m.is_mismatch ? "acknowledged, heuristic mismatch" : "acknowledged";
@@ -96,6 +100,7 @@ std::string describe(const Report& report) {
     return text_of(report.node) + " " + std::string(name_of(report.vote)) + because(report.cause) +
            (report.released ? ", released" : "") + (report.told ? ", to be told" : "") +
            (report.only_locks && report.vote == Vote::volatile_state ? ", only locks" : "") +
+           (report.has_lock_free_readers ? ", lock-free readers" : "") +
            edges_text("heard", report.heard) + edges_text("made", report.made);
 }
 

@@ -58,6 +58,9 @@ class Effects {
     virtual void end(const Tid& tid, ServiceId service, Ending how, Lsn after) = 0;
     // To the owner's process. Undecided: the deadline has passed, and nobody could say.
     virtual void finished(const Tid& tid, Outcome outcome, Cause cause, Lsn after) = 0;
+    // The driver keeps a commit from the owner's process while Transaction::awaits_applies().
+    // This says that the wait has ended.
+    virtual void visible(const Tid& tid) = 0;
 
     // Asks for DeadlinePassed when the transaction's time is over, and for RetryDue after a while,
     // longer each time.

@@ -65,13 +65,14 @@ void Enlistments::request_votes(bool early, const Step& step) {
     }
 }
 
-void Enlistments::record_vote(ServiceId id, Vote vote, bool is_overruled) {
+void Enlistments::record_vote(ServiceId id, const ServiceVote& answer) {
     const auto entry = std::ranges::find(entries_, id, &Entry::id);
     CNB_CHECK(entry != entries_.end() && entry->request != 0, {"service", id.value});
     entry->request = 0;
-    if (std::exchange(entry->stale, false) && !is_overruled) return;
+    if (std::exchange(entry->stale, false) && !answer.is_overruled) return;
     entry->answered = true;
-    entry->vote = is_overruled ? Vote::volatile_state : vote;
+    entry->vote = answer.is_overruled ? Vote::volatile_state : answer.vote;
+    entry->has_lock_free_readers = answer.has_lock_free_readers;
 }
 
 Vote Enlistments::combined_vote() const {
@@ -135,6 +136,12 @@ bool Enlistments::has_one_phase() const {
 bool Enlistments::has_only_readers() const {
     return std::ranges::all_of(
         entries_, [](const Entry& entry) { return is_reader(entry.role, entry.vote); });
+}
+
+bool Enlistments::has_lock_free_readers() const {
+    return std::ranges::any_of(entries_, [](const Entry& entry) {
+        return entry.has_lock_free_readers && entry.vote == Vote::recoverable;
+    });
 }
 
 bool Enlistments::awaits_votes() const {

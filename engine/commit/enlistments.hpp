@@ -27,6 +27,13 @@ inline Vote strength_of(Vote vote) {
 // Returns whether a service with this vote can do without the outcome.
 bool is_reader(ServiceClass role, Vote vote);
 
+// A service's answer to a vote request, as in VoteGiven.
+struct ServiceVote {
+    Vote vote = Vote::none;
+    bool is_overruled = false;
+    bool has_lock_free_readers = false;
+};
+
 class Enlistments {
   public:
     Enlistments() = default;
@@ -44,7 +51,7 @@ class Enlistments {
     void request_votes(bool early, const Step& step);
     // Records the answer to the service's outstanding request. A stale answer is discarded. An
     // overruled one counts as volatile, so that the service is notified of the abort.
-    void record_vote(ServiceId id, Vote vote, bool is_overruled);
+    void record_vote(ServiceId id, const ServiceVote& answer);
     // Returns the strongest vote, or `none` if a service was not ready to vote.
     Vote combined_vote() const;
 
@@ -60,6 +67,8 @@ class Enlistments {
     // A one-phase service does not vote, but is notified of the outcome.
     bool has_one_phase() const;
     bool has_only_readers() const;
+    // Returns whether a service that can be read without locks has voted `recoverable`.
+    bool has_lock_free_readers() const;
     bool awaits_votes() const;
     bool is_asked(ServiceId id, uint32_t request) const;
     bool is_stale(ServiceId id) const;
@@ -83,6 +92,7 @@ class Enlistments {
         bool answered = false;  // `vote` is the answer for the current round.
         bool notified = false;
         bool finished = false;  // Implies `notified`.
+        bool has_lock_free_readers = false;
 
         bool is_active() const { return handlers > 0 || request != 0; }
         bool is_being_notified() const { return notified && !finished; }

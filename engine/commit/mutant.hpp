@@ -44,6 +44,13 @@ namespace cinnabar::commit {
     X(short_votes_not_awaited)                                                               \
     X(short_acks_not_awaited)
 
+// These let a commit return before it can be read everywhere, and need a participant that is read
+// without locks.
+#define CNB_VISIBILITY_MUTANTS(X) \
+    X(applies_not_awaited)        \
+    X(short_applies_not_awaited)  \
+    X(owner_answered_early) /* A remote owner's inquiry gets the outcome. */
+
 // These break the rules of early release in COMMIT.md, and only a KeyValueStore shows them.
 #define CNB_STORE_MUTANTS(X)                       \
     X(store_ends_at_vote)     /* Rule 1. */        \
@@ -59,6 +66,8 @@ namespace cinnabar::commit {
     X(store_read_ignores_failure)                  \
     X(store_vote_does_not_wait) /* Rule 6. */      \
     X(store_vote_ignores_failure)                  \
+    X(store_abort_does_not_wait)                   \
+    X(store_handler_does_not_wait)                 \
     X(store_not_notified)           /* Rule 7. */  \
     X(store_checkpoint_omits_early) /* Rule 8. */  \
     X(store_commit_forgotten_early) /* Rule 9. */
@@ -73,6 +82,7 @@ namespace cinnabar::commit {
 enum class Mutant : uint8_t {
 #define CNB_MUTANT(name) name,
     CNB_COMMIT_MUTANTS(CNB_MUTANT) CNB_STORE_MUTANTS(CNB_MUTANT) CNB_READER_MUTANTS(CNB_MUTANT)
+        CNB_VISIBILITY_MUTANTS(CNB_MUTANT)
 #undef CNB_MUTANT
 };
 

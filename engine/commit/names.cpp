@@ -41,6 +41,7 @@ std::string_view name_of(Reason value) {
         case Reason::log_full: return "log_full";
         case Reason::log_failed: return "log_failed";
         case Reason::operated: return "operated";
+        case Reason::call_failed: return "call_failed";
         case Reason::unknown: return "unknown";
     }
     return "?";

@@ -32,13 +32,13 @@ bool Participant::collect_votes(Enlistments& services, const Step& step) {
     return !services.awaits_votes();
 }
 
-void Participant::on_service_vote(ServiceId id, Vote vote, bool is_overruled, Enlistments& services,
+void Participant::on_service_vote(ServiceId id, ServiceVote answer, Enlistments& services,
                                   const Step& step) {
-    vote = counted_vote(vote, early_);
-    is_overruled |= vote == Vote::none && !may_defer(id, services);
+    answer.vote = counted_vote(answer.vote, early_);
+    answer.is_overruled |= answer.vote == Vote::none && !may_defer(id, services);
     // A service that votes to abort has undone its work, so even a stale vote of that kind holds.
-    if (vote == Vote::abort || is_overruled) veto(step.here(Reason::refused, id));
-    services.record_vote(id, vote, is_overruled);
+    if (answer.vote == Vote::abort || answer.is_overruled) veto(step.here(Reason::refused, id));
+    services.record_vote(id, answer);
 }
 
 void Participant::cast_vote(const Enlistments& services, const Step& step) {

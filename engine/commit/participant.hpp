@@ -64,8 +64,7 @@ class Participant {
     // Starts a requested vote, and asks the services whose votes are missing. Returns true when
     // the vote can be cast. No handler may be running.
     bool collect_votes(Enlistments& services, const Step& step);
-    void on_service_vote(ServiceId id, Vote vote, bool is_overruled, Enlistments& services,
-                         const Step& step);
+    void on_service_vote(ServiceId id, ServiceVote answer, Enlistments& services, const Step& step);
     // Casts the vote, or returns to `working` if a service was not ready.
     void cast_vote(const Enlistments& services, const Step& step);
     // Turns a prepared vote that has not left the node into `abort`.

@@ -34,6 +34,8 @@ Report Parts::make_report(Outcome outcome, const Step& step) {
     const bool awaits_notice =
         report.vote == Vote::volatile_state || (report.vote == Vote::read_only && report.told);
     report.only_locks = awaits_notice && services.has_only_readers();
+    report.has_lock_free_readers =
+        report.vote == Vote::recoverable && services.has_lock_free_readers();
     report.released =
         outcome == Outcome::aborted || (participant.vote() == Vote::read_only && !report.told &&
                                         !roles.is_owned_here() && !decides(step));

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <string>
 
 #include "commit/mutant.hpp"
 
@@ -39,6 +40,9 @@ void Resolution::commit(const Turn& step) {
     parts.coordinator.withhold_if_unlogged(parts.calls.reports(), parts.roles.owner(), step);
     conclude(Outcome::committed, {}, step);
     if (!is_decided()) return parts.coordinator.expect_acks({});
+    if (!parts.roles.returns_early())
+        parts.coordinator.applies().begin(parts.calls.reports(), parts.roles.owner(),
+                                          step.node.self);
     parts.coordinator.announce_commit(parts.calls.reports(), decision_.lsn, parts.participant.lsn(),
                                       step);
 }
@@ -109,6 +113,10 @@ void Resolution::finish(const Turn& step) {
                                            decision_.lsn, step))
         return;
     if (!parts.services.notify(ending_, decision_.lsn, step)) return;
+    termination_.send_applied(step);
+    const PendingApplies& applies = parts.coordinator.applies();
+    if (applies.is_active() && applies.nodes().empty())
+        parts.coordinator.release_owner(decision_.lsn, step);
     termination_.send_ack(parts.participant.lsn(), step);
     over_ = parts.coordinator.pending_acks().empty() && !termination_.is_heuristic() &&
             !termination_.is_mismatch();
@@ -150,7 +158,8 @@ void Resolution::on_outcome(const NodeLife& from, const Ended& message, const Tu
         if (is_register) on_register_decision(message.outcome, step);
         return;
     }
-    if (message.outcome == Outcome::committed) return on_commit_decision(from, step);
+    if (message.outcome == Outcome::committed)
+        return on_commit_decision(from, message.wants_applied, step);
     // The owner's abort is final, because it has not requested commit. So is any abort while no
     // coordinator is named, because no node is prepared then. Other senders speak for themselves.
     const bool is_final = is_register || from.node == parts.roles.coordinator().node ||
@@ -163,7 +172,7 @@ void Resolution::on_outcome(const NodeLife& from, const Ended& message, const Tu
     if (parts.roles.is_committing()) abort(parts.participant.doom(), step);
 }
 
-void Resolution::on_commit_decision(const NodeLife& from, const Turn& step) {
+void Resolution::on_commit_decision(const NodeLife& from, bool wants_applied, const Turn& step) {
     Parts& parts = step.parts;
     if (!parts.participant.has_voted() || parts.participant.vote() == Vote::abort ||
         parts.decides(step))
@@ -176,6 +185,7 @@ void Resolution::on_commit_decision(const NodeLife& from, const Turn& step) {
         if (parts.participant.is_prepared() && step.node.may_miss(parts.calls.incarnation()))
             step.alarm(kNotInCopy);
         termination_.defer_ack(from.node, parts.roles.coordinator().node, step.node);
+        if (wants_applied) termination_.defer_applied(from.node);
     }
     parts.calls.for_each_relay([&](const NodeLife& callee) {
         if (callee != from) step.out.send(callee.node, Ended{step.tid, Outcome::committed, {}}, {});
@@ -183,8 +193,26 @@ void Resolution::on_commit_decision(const NodeLife& from, const Turn& step) {
     conclude(Outcome::committed, {}, step);
 }
 
+// A node acknowledges a commit only after it has applied it.
 void Resolution::on_ack(const NodeLife& from, const Turn& step) {
+    stop_awaiting_apply(from.node, step);
     if (step.parts.coordinator.on_ack(from, step.parts.participant.lsn(), step)) finish(step);
+}
+
+void Resolution::stop_awaiting_apply(NodeId node, const Turn& step) {
+    if (step.parts.coordinator.applies().remove(node)) finish(step);
+}
+
+// A participant that never returns must not hold the owner for ever. The commit stands.
+void Resolution::give_up_applies(const Turn& step) const {
+    Coordinator& coordinator = step.parts.coordinator;
+    const PendingApplies::Nodes& late = coordinator.applies().nodes();
+    const std::string what =
+        "has committed, but node " + text_of(late.empty() ? step.node.self.node : late.front()) +
+        " has not applied it by its deadline, so reads without locks there lack it: see whether a "
+        "participant of that node is stuck";
+    step.alarm(what.c_str());
+    coordinator.release_owner(decision_.lsn, step);
 }
 
 void Resolution::on_reminder(const NodeLife& from, const Debts& acks, const Turn& step) {
@@ -208,7 +236,7 @@ bool Resolution::has_logged_abort(const Parts& parts) const {
 void Resolution::on_peer_lost(const NodeLife& peer, const Turn& step) {
     Parts& parts = step.parts;
     if (peer == parts.roles.owner()) log_withheld_commit(step);
-    if (is_decided()) return;
+    if (is_decided()) return stop_awaiting_apply(peer.node, step);
     const Cause lost{Reason::node_lost, peer.node};
     // A former owner may exit after it has voted. Only the coordinator can tell whether it has.
     const bool was_owner = parts.roles.is_former_owner(peer);
@@ -265,7 +293,7 @@ void Resolution::on_peer_found(const NodeLife& peer, const Turn& step) {
 void Resolution::on_unreachable(NodeId node, const Turn& step) {
     Parts& parts = step.parts;
     if (node == parts.roles.owner().node) log_withheld_commit(step);
-    if (is_decided()) return;
+    if (is_decided()) return stop_awaiting_apply(node, step);
     if (parts.decides(step)) {
         if (node == parts.roles.owner().node && !parts.roles.is_committing())
             return abort({Reason::owner_lost, node}, step);
@@ -277,7 +305,11 @@ void Resolution::on_unreachable(NodeId node, const Turn& step) {
 
 void Resolution::on_deadline(const Turn& step) {
     Parts& parts = step.parts;
-    if (is_decided()) return;
+    if (is_decided()) {
+        // The next retry ends that wait, so a commit just before the deadline gets some time too.
+        expired_ |= parts.coordinator.applies().is_active();
+        return;
+    }
     expired_ = true;
     const Cause cause = step.here(Reason::deadline, parts.services.blocking());
     if (parts.decides(step)) return abort(cause, step);
@@ -294,7 +326,11 @@ void Resolution::retry(const Turn& step) {
     Parts& parts = step.parts;
     if (termination_.is_heuristic()) return request_outcome(step);
     log_withheld_commit(step);
-    if (is_decided()) return parts.coordinator.resend(decision_, step);
+    if (is_decided()) {
+        parts.coordinator.resend(decision_, step);
+        if (expired_ && parts.coordinator.applies().is_active()) give_up_applies(step);
+        return;
+    }
     const bool has_inquired =
         parts.is_in_doubt() || (orphaned_ && parts.awaits_end() && parts.roles.coordinator());
     if (has_inquired && !parts.decides(step)) request_outcome(step);
@@ -444,6 +480,7 @@ void Resolution::write_off(NodeId node, const Turn& step) {
         if (termination_.is_heuristic()) return abandon_heuristic(step);
         return on_answer(parts.roles.coordinator(), Answer::forgotten, step);
     }
+    stop_awaiting_apply(node, step);
     if (parts.coordinator.write_off(node, parts.roles.coordinator(), outcome(),
                                     parts.participant.lsn(), step))
         finish(step);

@@ -36,6 +36,8 @@ class Resolution {
     // Messages that Transaction::may_say has authorised, and the answers of services.
     void on_outcome(const NodeLife& from, const Ended& message, const Turn& step);
     void on_ack(const NodeLife& from, const Turn& step);
+    // The node has applied the commit, or has been lost.
+    void stop_awaiting_apply(NodeId node, const Turn& step);
     void on_inquiry(const NodeLife& from, const Turn& step);
     void on_answer(const NodeLife& from, Answer answer, const Turn& step);
     // The decision register reminds this node of a commit with pending acknowledgements.
@@ -70,7 +72,8 @@ class Resolution {
   private:
     void apply_outcome(Outcome outcome, Cause cause, const Turn& step);
     void log_withheld_commit(const Turn& step);
-    void on_commit_decision(const NodeLife& from, const Turn& step);
+    void on_commit_decision(const NodeLife& from, bool wants_applied, const Turn& step);
+    void give_up_applies(const Turn& step) const;
     void drop(const Turn& step);
     static void abandon_callees(const Turn& step);
     void on_outcome_unknowable(const Turn& step);

@@ -35,6 +35,8 @@ class Roles {
     }
     // Only the owner's node and the coordinator learn that commit was requested.
     bool is_committing() const { return committing_; }
+    // Returns whether the owner learns of a commit before the other nodes have applied it.
+    bool returns_early() const { return early_return_; }
     // A hand-over goes through the coordinator, which must therefore know the transaction.
     bool has_confirmed_coordinator() const { return coordinator_ && confirmed_; }
 
@@ -46,7 +48,10 @@ class Roles {
     NodeLife coordinator_for_call(const NodeLife& callee, bool is_eligible);
     void on_reply(const NodeLife& callee) { confirmed_ |= callee == coordinator_; }
 
-    void begin_commit() { committing_ = true; }
+    void begin_commit(bool early_return = false) {
+        committing_ = true;
+        early_return_ = early_return;
+    }
     // Gives up ownership, and returns the message that announces the new owner.
     HandedOver hand_over(const NodeLife& to, const Step& step);
     // Applies a hand-over. Returns false, and changes nothing, if the message is out of date.
@@ -61,6 +66,7 @@ class Roles {
     std::vector<NodeLife> former_owners_;
     bool owned_here_ = false;
     bool committing_ = false;
+    bool early_return_ = false;
 };
 
 }  // namespace cinnabar::commit

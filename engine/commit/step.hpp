@@ -20,6 +20,7 @@ struct Options {
     uint32_t tells_max = 16;    // How often the outcome is resent to a node without a log.
     uint32_t ended_max = 4096;  // How many Tids of ended transactions the node remembers.
     uint32_t restored = 0;      // The last incarnation before the log was restored from a copy.
+    bool early_return = false;  // This node's owners do not wait for Applied.
 
     bool has_register() const { return decision_register.value != 0; }
     // Returns whether `life` is an incarnation of this node whose records the log may lack.

@@ -70,4 +70,9 @@ void Termination::send_ack(Lsn outcome_record, const Step& step) {
                   mutant(Mutant::acknowledged_early) ? Lsn{} : outcome_record);
 }
 
+void Termination::send_applied(const Step& step) {
+    if (applied_to_.value != 0)
+        step.out.send(std::exchange(applied_to_, {}), Applied{step.tid}, {});
+}
+
 }  // namespace cinnabar::commit

@@ -52,11 +52,16 @@ class Termination {
     // Sends the deferred acknowledgement, if there is one, once `outcome_record` is durable.
     void send_ack(Lsn outcome_record, const Step& step);
 
+    // The same for the notice that the services have applied the commit, which needs no record.
+    void defer_applied(NodeId coordinator) { applied_to_ = coordinator; }
+    void send_applied(const Step& step);
+
     void dump(JsonObject& json) const;
 
   private:
     uint32_t unanswered_inquiries_ = 0;
     NodeId ack_to_;
+    NodeId applied_to_;
     bool coordinator_cannot_know_ = false;
     bool register_cannot_know_ = false;
     bool needs_operator_ = false;  // Never true together with heuristic_.

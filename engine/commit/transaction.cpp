@@ -44,21 +44,21 @@ void Transaction::request_commit(const Turn& step) {
     if (parts_.roles.is_committing() || is_decided()) return step.refuse(Refusal::ending);
     if (!parts_.is_idle()) return step.refuse(Refusal::calls_open);
     if (parts_.participant.doom()) return resolution_.abort(parts_.participant.doom(), step);
-    parts_.roles.begin_commit();
+    parts_.roles.begin_commit(step.node.early_return);
     if (parts_.decides(step)) return coordinate(step);
     parts_.participant.request_new_vote(coordinator());
     advance(step);
 }
 
 // The owner's request aborts the transaction. Any other request only dooms it.
-void Transaction::request_abort(bool by_owner, const Turn& step) {
+void Transaction::request_abort(bool by_owner, const Cause& cause, const Turn& step) {
     const bool is_late = parts_.coordinator.awaits_register() ||
                          (by_owner && parts_.roles.is_committing() && !parts_.decides(step));
     if (is_decided() || is_late) return step.refuse(Refusal::ending);
     if (by_owner && !parts_.roles.is_owned_here()) return step.refuse(Refusal::not_owner);
     if (by_owner) return resolution_.abort(step.here(Reason::requested), step);
     if (is_prepared()) return step.refuse(Refusal::ending);
-    parts_.participant.veto(step.here(Reason::refused));
+    parts_.participant.veto(cause ? cause : step.here(Reason::refused));
 }
 
 // The former owner votes without being asked, so that its process may exit.
@@ -220,10 +220,10 @@ void Transaction::on_prepare(const NodeLife& from, const Prepare& message, const
     advance(step);
 }
 
-void Transaction::on_service_vote(ServiceId service, uint32_t question, Vote vote,
-                                  bool is_overruled, const Turn& step) {
+void Transaction::on_service_vote(ServiceId service, uint32_t question, const ServiceVote& answer,
+                                  const Turn& step) {
     if (!parts_.services.is_asked(service, question)) return;  // Only the first answer counts.
-    parts_.participant.on_service_vote(service, vote, is_overruled, parts_.services, step);
+    parts_.participant.on_service_vote(service, answer, parts_.services, step);
     advance(step);
 }
 
@@ -258,7 +258,8 @@ void Transaction::send_vote(const Turn& step) {
     } else if (parts_.roles.is_owned_here()) {  // The owner's vote is its request to commit.
         if (is_abort) return resolution_.abort(parts_.participant.doom(), step);
         step.out.send(coordinator().node,
-                      Commit{tid_, coordinator(), parts_.pass_reports(outcome(), step)},
+                      Commit{tid_, coordinator(), parts_.pass_reports(outcome(), step),
+                             parts_.roles.returns_early()},
                       parts_.participant.lsn());
     } else {
         resolution_.set_released(own.released);
@@ -291,7 +292,7 @@ void Transaction::on_commit_request(const NodeLife& from, const Commit& message,
     }
     // The owner's node also sends this message when it is asked to vote again.
     if (parts_.roles.is_committing()) parts_.coordinator.on_vote(from.node);
-    parts_.roles.begin_commit();
+    parts_.roles.begin_commit(message.early_return);
     coordinate(step);
 }
 

@@ -30,7 +30,7 @@ class Transaction {
 
     // Requests of the owner's process.
     void request_commit(const Turn& step);
-    void request_abort(bool by_owner, const Turn& step);
+    void request_abort(bool by_owner, const Cause& cause, const Turn& step);
     void hand_over(const NodeLife& to, const Turn& step);
 
     // Calls and local services.
@@ -42,7 +42,7 @@ class Transaction {
     void on_call(const CallTag& tag, ServiceId service, ServiceClass role, const Turn& step);
     void on_handler_left(const CallTag& tag, ServiceId service, EarlyVote early,
                          bool reaches_coordinator, const Turn& step);
-    void on_service_vote(ServiceId service, uint32_t question, Vote vote, bool is_overruled,
+    void on_service_vote(ServiceId service, uint32_t question, const ServiceVote& answer,
                          const Turn& step);
 
     // Messages. The caller passes on only those that may_say() authorises.
@@ -74,6 +74,8 @@ class Transaction {
     bool is_prepared() const { return parts_.participant.is_prepared(); }
     // Returns whether the services, which may hold locks, have not been told the end yet.
     bool holds_services() const { return !is_decided() || parts_.coordinator.is_withheld(); }
+    // Returns whether the owner must not learn of the commit yet (pending_applies.hpp).
+    bool awaits_applies() const { return parts_.coordinator.applies().is_active(); }
     bool is_resolved() const { return resolution_.termination().is_heuristic(); }
     // An operator's decision, which outcome() returns, is known to differ from the true outcome.
     bool is_mismatch() const { return resolution_.termination().is_mismatch(); }

@@ -18,21 +18,27 @@ class NodeForGrpc final : public GrpcHost {
     Session::Hearer& hearer() override { return peers_; }
     void on_serving() override { peers_.serves(); }
     Result<std::optional<Outgoing>> begin_call(const std::string& address) override;
-    void end_call(const TaggedCall& call, std::optional<std::string_view> reply) override {
-        tags_.end(call, reply);
+    void end_call(const TaggedCall& call, std::optional<std::string_view> reply,
+                  bool has_failed) override {
+        tags_.end(call, reply, has_failed);
     }
     Result<TaggedCall> read_tag(std::string_view tag, const Identity& other) override;
     Result<std::shared_ptr<HandlerTurns::Handler>> admit(const TaggedCall& call,
                                                          std::string_view method,
                                                          bool takes_turns) override;
     Result<std::shared_ptr<Work>> enter_standing(const TaggedCall& call) override;
+    bool check_writes(const Tid& tid, const HandlerTurns::Handler* handler,
+                      bool has_failed) override {
+        return tags_.manager().remote().check_writes(tid, handler, has_failed);
+    }
     void leave(const commit::CallTag& call, const std::string& method,
                node::Services called) override;
-    std::optional<std::string> encode_reply(const Tid& tid,
-                                            const commit::ReplyTag& reply) override {
+    std::optional<std::string> encode_reply(const Tid& tid, const commit::ReplyTag& reply,
+                                            bool has_written) override {
         ProtoWriter tag;
-        return tags_.encode_reply(tid, reply, tag) ? std::optional<std::string>(tag.view())
-                                                   : std::nullopt;
+        return tags_.encode_reply(tid, reply, has_written, tag)
+                   ? std::optional<std::string>(tag.view())
+                   : std::nullopt;
     }
     Result<std::string> obey(const std::string& caller, const Identity& other,
                              const v1::Order& order) override;

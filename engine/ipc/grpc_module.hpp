@@ -29,18 +29,22 @@ class GrpcHost {
     virtual void on_serving() = 0;
     // Returns nothing if the thread is attached to no transaction.
     virtual Result<std::optional<Outgoing>> begin_call(const std::string& address) = 0;
-    virtual void end_call(const TaggedCall& call, std::optional<std::string_view> reply) = 0;
+    virtual void end_call(const TaggedCall& call, std::optional<std::string_view> reply,
+                          bool has_failed) = 0;
     // Errors: invalid_argument; permission (the certificate is not the caller's).
     virtual Result<TaggedCall> read_tag(std::string_view tag, const Identity& other) = 0;
     virtual Result<std::shared_ptr<HandlerTurns::Handler>> admit(const TaggedCall& call,
                                                                  std::string_view method,
                                                                  bool takes_turns) = 0;
     virtual Result<std::shared_ptr<Work>> enter_standing(const TaggedCall& call) = 0;
+    // As Remote::check_writes.
+    virtual bool check_writes(const Tid& tid, const HandlerTurns::Handler* handler,
+                              bool has_failed) = 0;
     // Without a method, the node does not vote on the reply.
     virtual void leave(const commit::CallTag& call, const std::string& method,
                        node::Services called) = 0;
-    virtual std::optional<std::string> encode_reply(const Tid& tid,
-                                                    const commit::ReplyTag& reply) = 0;
+    virtual std::optional<std::string> encode_reply(const Tid& tid, const commit::ReplyTag& reply,
+                                                    bool has_written) = 0;
     // `caller` is the address that the order has come from.
     virtual Result<std::string> obey(const std::string& caller, const Identity& other,
                                      const v1::Order& order) = 0;

@@ -156,6 +156,10 @@ class HandlerTurns::Handler {
     // Passes its turns on, and takes no more.
     void give_up_turns();
 
+    // Any thread may call these two, also after end().
+    void note_write() { has_written_.store(true, std::memory_order_relaxed); }
+    bool has_written() const { return has_written_.load(std::memory_order_relaxed); }
+
   private:
     friend class HandlerTurns;
     friend OwnerKeys keys_of_current_handler();
@@ -175,6 +179,7 @@ class HandlerTurns::Handler {
     const size_t depth_;
     Serial serial_ = Serial::none;
     std::atomic<bool> has_ended_ = false;
+    std::atomic<bool> has_written_ = false;
     // The shard's mutex guards the rest.
     TurnGroup* group_ = nullptr;
     TurnHolder holder_;

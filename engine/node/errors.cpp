@@ -63,7 +63,10 @@ Error error_of(const Tid& tid, const End& end, NodeId self, const Participants& 
                                    ? "the coordinator did not answer in time, or etcd did not"
                                    : "the coordinator cannot be asked, or no longer knows"));
     std::string why(name_of(end.cause.reason));
-    if (end.cause.node != self)
+    if (end.cause.reason == Reason::call_failed)
+        why = cinnabar::text_of(end.cause) +
+              ": the call may have written there, so repeat the whole transaction and not the call";
+    else if (end.cause.node != self)
         why = cinnabar::text_of(end.cause);
     else if (const Service* service = participants.find(end.cause.service))
         why += ", service '" + service->name() + "'";

@@ -46,6 +46,12 @@ class TransactionTable {
         const commit::Transaction* transaction = find(tid);
         return transaction != nullptr && transaction->outcome() == Outcome::undecided;
     }
+    // True if the owner must not learn of the commit yet (commit/pending_applies.hpp).
+    bool awaits_applies(const Branch& branch) const {
+        if (branch.is_short()) return branch.is_root() && !branch.root().pending_applies.empty();
+        const commit::Transaction* transaction = find(branch.tid);
+        return transaction != nullptr && transaction->awaits_applies();
+    }
     // True if the transaction still waits for the answer to this prepare request.
     bool awaits_vote(const Tid& tid, ServiceId service, uint32_t request) {
         Branch* const branch = find_branch(tid);

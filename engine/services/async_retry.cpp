@@ -46,6 +46,7 @@ class RetriedTransaction final : public detail::Waiter {
     void on_attempt_ended(Result<void> woken);
     void abandon_attempt(Error why);
     void retry_or_report(Result<void> result);
+    void on_aborted(Result<void> confirmed);
     void on_pause_ended(Result<void> woken);
     void report(Result<void> result);
 
@@ -57,6 +58,7 @@ class RetriedTransaction final : public detail::Waiter {
     RetrySchedule schedule_;
     std::optional<Transaction> transaction_;
     std::optional<Error> thrown_by_body_;
+    Result<void> failure_;  // Of the last attempt.
 
     std::mutex mutex_;
     std::atomic<bool> is_cancelled_ = false;  // It changes under the mutex.
@@ -185,10 +187,14 @@ void RetriedTransaction::abandon_attempt(Error why) {
 
 void RetriedTransaction::retry_or_report(Result<void> result) {
     if (result) return report({});
-    Transaction& failed = transaction_.value();
-    failed.abort();
-    const auto pause = schedule_.pause_after(result.error(), failed.tid());
-    if (!pause) return report(std::move(result));
+    failure_ = std::move(result);
+    transaction_.value().abort_async(then(&RetriedTransaction::on_aborted));
+}
+
+void RetriedTransaction::on_aborted(Result<void> confirmed) {
+    if (!confirmed) return report(std::move(confirmed));
+    const auto pause = schedule_.pause_after(failure_.error(), transaction_.value().tid());
+    if (!pause) return report(std::move(failure_));
     const auto wait = begin_wait();
     if (!wait) return report(fail(wait.error()));
     (*wait)->subscribe(waits_, then(&RetriedTransaction::on_pause_ended), waits_.now() + *pause);

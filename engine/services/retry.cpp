@@ -33,10 +33,11 @@ Result<void> run_transaction(Node& node, const TransactionBody& body,
     for (Transaction transaction = node.begin();; transaction = node.retry(transaction)) {
         const Attachment attached(transaction.tid());
         Result<void> done = body(transaction.tid()).and_then([&] { return transaction.commit(); });
-        const auto pause =
-            done ? std::nullopt : schedule.pause_after(done.error(), transaction.tid());
-        if (!pause) return done;
+        if (done) return done;
         transaction.abort();
+        if (auto confirmed = transaction.confirm_reads(); !confirmed) return confirmed;
+        const auto pause = schedule.pause_after(done.error(), transaction.tid());
+        if (!pause) return done;
         std::this_thread::sleep_for(*pause);
     }
 }

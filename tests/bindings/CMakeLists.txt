@@ -56,7 +56,7 @@ endif()
 if(TARGET cinnabar_python_plugin AND CINNABAR_BUILD_EXAMPLES)
     list(APPEND files python/contention python/early_vote python/event_loop python/hardened
                       python/hidden_deadlock python/key_value_rpc python/leading python/overload
-                      python/rpc python/slow_caller python/worker)
+                      python/rpc python/safe_defaults python/slow_caller python/worker)
     if(TARGET cinnabar_postgres AND CINNABAR_INITDB)
         list(APPEND files python/postgres)
     endif()

@@ -93,6 +93,7 @@ class Outputs final : public Effects {
             (cause ? ", " + cinnabar::text_of(cause) : ""));
         if (outcome != Outcome::undecided) hold(after, outcome);
     }
+    void visible(const Tid&) override { say("is visible"); }
     void watch_deadline(const Tid& id) override { node_.deadlines.insert(id); }
     void retry_later(const Tid& id) override { node_.retries.insert(id); }
     void forgotten(const Tid& id) override {

@@ -20,11 +20,11 @@ TEST_F(EnlistmentsTest, EachServiceIsAskedOnceAndTheStrongestVoteWins) {
     work(kFiles);
     work(kLocks);
     services.request_votes(false, step);
-    services.record_vote(kFiles, Vote::recoverable, false);
+    services.record_vote(kFiles, {Vote::recoverable});
     services.request_votes(false, step);
     EXPECT_EQ(effects(), (Lines{"ask 1", "ask 2"}));
     EXPECT_EQ(services.blocking(), kLocks);
-    services.record_vote(kLocks, Vote::read_only, false);
+    services.record_vote(kLocks, {Vote::read_only});
     EXPECT_EQ(services.combined_vote(), Vote::recoverable);
     EXPECT_EQ(services.recoverable(), std::vector{kFiles});
 
@@ -36,7 +36,7 @@ TEST_F(EnlistmentsTest, WorkDuringARequestMakesTheAnswerStale) {
     work(kFiles);
     services.request_votes(true, step);
     work(kFiles);
-    services.record_vote(kFiles, Vote::read_only, false);
+    services.record_vote(kFiles, {Vote::read_only});
     EXPECT_EQ(services.combined_vote(), Vote::none);
     services.request_votes(false, step);
     EXPECT_EQ(effects(), (Lines{"ask 1 early", "ask 1"}));
@@ -47,7 +47,7 @@ TEST_F(EnlistmentsTest, WorkDuringARequestMakesTheAnswerStale) {
 TEST_F(EnlistmentsTest, AnOverruledServiceIsNotifiedOfTheAbort) {
     work(kFiles);
     services.request_votes(false, step);
-    services.record_vote(kFiles, Vote::abort, true);
+    services.record_vote(kFiles, {Vote::abort, true});
     services.notify(Ending::aborted, {}, step);
     EXPECT_EQ(effects(), (Lines{"ask 1", "notify 1 aborted"}));
 }

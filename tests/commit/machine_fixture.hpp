@@ -35,14 +35,17 @@ class Ears final : public Effects {
     std::optional<Outcome> outcome;
     Cause cause;
     uint32_t question = 0;
-    Lsn waits_for;  // the last message
+    Lsn waits_for;                     // the last message
+    std::vector<Lsn> awaited_records;  // One for each message.
     bool log_full = false;
     bool is_forgotten = false;
+    bool is_visible = false;
 
     void begun(const Tid& id) override { tid = id; }
     void tagged(const CallTag& call) override { tag = call; }
     void admitted(const CallTag& call) override { tag = call; }
     void handed_over(const Tid& id) override { tid = id; }
+    void visible(const Tid&) override { is_visible = true; }
     void refused(const Tid&, Refusal why) override { refusal = why; }
     std::optional<Lsn> append(const Record& record) override {
         if (log_full) return {};
@@ -53,6 +56,7 @@ class Ears final : public Effects {
     void send(NodeId to, Message message, Lsn after) override {
         sent.emplace_back(to, message);
         waits_for = after;
+        awaited_records.push_back(after);
     }
     void reply(const CallTag&, ReplyTag, Lsn) override {}
     void ask_vote(const Tid&, ServiceId, uint32_t number, bool) override { question = number; }

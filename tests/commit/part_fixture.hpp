@@ -68,6 +68,7 @@ class PartTest : public testing::Test, private Effects {
     void admitted(const CallTag&) override { ADD_FAILURE(); }
     void refused(const Tid&, Refusal) override { ADD_FAILURE(); }
     void handed_over(const Tid&) override { ADD_FAILURE(); }
+    void visible(const Tid&) override { ADD_FAILURE(); }
     void reply(const CallTag&, ReplyTag, Lsn) override { ADD_FAILURE(); }
     void finished(const Tid&, Outcome, Cause, Lsn) override { ADD_FAILURE(); }
     void watch_deadline(const Tid&) override { ADD_FAILURE(); }

@@ -16,7 +16,7 @@ class ParticipantTest : public PartTest {
     // Completes a round in which the only service gives this answer.
     void answer(Vote vote) {
         EXPECT_FALSE(participant.collect_votes(services, step));
-        participant.on_service_vote(kFiles, vote, false, services, step);
+        participant.on_service_vote(kFiles, {vote}, services, step);
         EXPECT_TRUE(participant.collect_votes(services, step));
         participant.cast_vote(services, step);
         effects();

@@ -12,7 +12,8 @@ cinnabar_test(rpc SOURCES rpc/batches_test.cpp rpc/core_calls_test.cpp rpc/links
                           rpc/wire_test.cpp rpc/link_contract_test.cpp rpc/event_loop_test.cpp
                           rpc/ucx_test.cpp rpc/membership_test.cpp rpc/leading_loop_test.cpp
                           rpc/asio_test.cpp rpc/waiters_test.cpp rpc/connection_rules_test.cpp
-                          rpc/asio_transactions_test.cpp rpc/readers_test.cpp ../log/msync.cpp
+                          rpc/asio_transactions_test.cpp rpc/readers_test.cpp
+                          rpc/failed_calls_test.cpp rpc/visibility_test.cpp ../log/msync.cpp
               LIBRARIES ${library} services cinnabar_rpc_proto UNOPTIMISED)
 target_include_directories(test_rpc PRIVATE .)
 target_include_directories(test_rpc SYSTEM PRIVATE ${CINNABAR_ASIO_DIR})
@@ -50,7 +51,7 @@ target_include_directories(cinnabar_branches INTERFACE
 cinnabar_test(ipc SOURCES calls_test.cpp clients_test.cpp fuzz_test.cpp handshake_test.cpp
                           peers_test.cpp relay_test.cpp settings_test.cpp trust_test.cpp
                           ways_test.cpp duplicate_id_test.cpp hand_over_test.cpp deadlock_test.cpp
-                          grpc_turns_test.cpp overload_test.cpp
+                          grpc_failed_calls_test.cpp grpc_turns_test.cpp overload_test.cpp
               LIBRARIES ipc services cinnabar_branches cinnabar_ipc_proto cinnabar_reflected_proto
               UNOPTIMISED)
 

@@ -13,6 +13,7 @@ BROKEN = {
                           "FORMER_OWNER_FORGOTTEN"),
     "reader_between.pml": ("CALLER_RELEASED",),
     "readers.pml": ("READER_VOTES_EARLY", "READER_PRESUMES_ABORT", "ANY_READER_SUFFICES"),
+    "visibility.pml": ("APPLIES_NOT_AWAITED", "OWNER_ANSWERED_EARLY"),
     "forgotten.pml": ("FORGOTTEN_MEANS_ABORTED",),
     "register.pml": ("TOLD_UNDECIDED", "ABORT_NOT_KEPT", "DEBTS_FORGOTTEN"),
 }

@@ -40,7 +40,7 @@ extern "C" {
 
 // --- versions, errors, handles ------------------------------------------------------------------
 
-#define CNB_ABI_VERSION 18
+#define CNB_ABI_VERSION 19
 // Of the library that runs: it has all that a header of this version or an earlier one names.
 uint32_t cnb_abi_version(void);
 const char* cnb_version(void);  // such as "0.3.0"
@@ -435,6 +435,7 @@ typedef struct cnb_participant_options {
     // Since ABI version 15. Unless it is 0, `vote` may also be called when a handler returns, and
     // again after each further call of the transaction. It tells those by cnb_question_is_early.
     uint64_t votes_early;
+    uint64_t has_lock_free_readers;  // Service::has_lock_free_readers. Since ABI version 19.
 } cnb_participant_options;
 
 int32_t cnb_participant_open(const cnb_participant_options* options, cnb_participant** participant);
@@ -463,6 +464,8 @@ int32_t cnb_work_append(cnb_work* work, const void* data, size_t length, uint16_
                         uint64_t* lsn);
 int32_t cnb_work_force(cnb_work* work);
 int32_t cnb_work_doom(cnb_work* work);
+// Work::note_write. Since ABI version 19.
+int32_t cnb_work_note_write(cnb_work* work);
 // Replay::next. CNB_END: that was all.
 int32_t cnb_replay_next(cnb_replay* replay, cnb_written* written);
 // Replay::checkpoint_bytes. CNB_END: there is no checkpoint. Since ABI version 4, as is the next.
@@ -634,6 +637,7 @@ typedef struct cnb_node_options {
     // NodeOptions::on_notice: it must neither block nor call the library. Since ABI version 11.
     void (*on_notice)(void* context, const char* what);
     uint64_t lock_timeout_ms;  // NodeOptions::lock_timeout; 0 is none. Since ABI version 15.
+    uint64_t early_return;     // NodeOptions::early_return. Since ABI version 19.
 } cnb_node_options;
 
 // Node::open; without a path, Node::open_without_log.
@@ -643,6 +647,8 @@ int32_t cnb_node_outcome(cnb_node* node, cnb_tid tid, uint32_t* outcome);
 // Node::on_end, with CNB_IMMEDIATE, CNB_STANDARD or CNB_DELAYED.
 int32_t cnb_node_on_end(cnb_node* node, cnb_tid tid, uint32_t when,
                         void (*handler)(void* context, uint32_t how), void* context);
+// Node::doom. Since ABI version 19.
+int32_t cnb_node_doom(cnb_node* node, cnb_tid tid);
 // Node::remove_service: durable at return.
 int32_t cnb_node_remove_participant(cnb_node* node, const char* name);
 // Node::drain (since ABI version 7).
@@ -671,7 +677,12 @@ int32_t cnb_transaction_commit(cnb_transaction* transaction);
 // tells the outcome. Since ABI version 8.
 int32_t cnb_transaction_commit_async(cnb_transaction* transaction, cnb_completion done,
                                      void* context);
+// Transaction::abort. It fails as Transaction::confirm_reads, and has aborted then too.
 int32_t cnb_transaction_abort(cnb_transaction* transaction);
+// Transaction::abort_async. The handle may be closed once the call has returned. Since ABI
+// version 19.
+int32_t cnb_transaction_abort_async(cnb_transaction* transaction, cnb_completion done,
+                                    void* context);
 // Transaction::end, so far. `reason`: "deadline", ...; it stays for ever.
 int32_t cnb_transaction_get_end(cnb_transaction* transaction, uint32_t* outcome,
                                 const char** reason, uint32_t* forces);

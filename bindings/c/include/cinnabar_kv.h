@@ -2,11 +2,11 @@
 // snapshots. It exists since ABI version 17. Link -lcinnabar. The conventions of cinnabar.h hold
 // here, and each call is the one of cinnabar/key_value_store.hpp that its comment names.
 //
-// Only a successful commit confirms an exclusive read. On a disk, a commit of this node alone
-// releases its locks in the store before its sync, so that the writers of one key share their
-// syncs. A read with CNB_LOCK_EXCLUSIVE may therefore see a change that a crash can still lose. Do
-// not report such a value to anyone before the commit has succeeded, nor after an abort. Shared
-// reads and snapshots see only what is durable.
+// All that a transaction has read is durable when its commit or abort returns. On a disk, a commit
+// of this node alone releases its locks in the store before its sync, so that the writers of one
+// key share their syncs. Only an owner's read with CNB_LOCK_EXCLUSIVE sees such a commit before it
+// is durable, so answer from that value after the transaction has ended. Shared reads, the reads of
+// handlers and snapshots see only what is durable.
 //
 // Isolation. The calls that take a cnb_tid are serialisable, and see the transaction's own writes.
 // They hold their locks until it ends. Keys are ordered as unsigned bytes. A key or a value may be

@@ -94,7 +94,7 @@ int32_t cnb_rpc_stop_leading(cnb_node* node);
 typedef struct cnb_request cnb_request;  // It belongs to the handler and its thread.
 
 // `tid` is the caller's transaction, or all 0. The handler returns CNB_OK, or one of CNB_E_* or a
-// CNB_PROGRAM_ERROR, which the caller receives and which does not abort the transaction by itself.
+// CNB_PROGRAM_ERROR, which the caller receives and which dooms the transaction after a write.
 // Its message is the reply, or else that of the handler's last failed call. Any other result dooms
 // the transaction, and the caller gets CNB_E_FAILED.
 typedef int32_t (*cnb_handler)(void* context, cnb_request* request, cnb_tid tid, cnb_bytes payload);
@@ -136,7 +136,8 @@ int32_t cnb_responder_within(cnb_responder* responder, void (*body)(void* contex
 
 // --- calls --------------------------------------------------------------------------------------
 
-typedef struct cnb_call cnb_call;  // One thread at a time may use it. Closing it abandons the call.
+// One thread at a time may use it. Closing it before its result was taken dooms its transaction.
+typedef struct cnb_call cnb_call;
 
 // RpcNode::start_call, in the transaction `tid`, or in none if that is all 0. With `timeout_ms` 0,
 // only the transaction's deadline limits it. Unless `wait_ms` is 0, it returns CNB_END and sends

@@ -3,6 +3,7 @@
 The package imports asyncio only where it is used, because that takes longer than all the rest."""
 from __future__ import annotations
 
+import contextlib
 import itertools
 import os
 import threading
@@ -12,7 +13,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from . import _native
-from .errors import error_of
+from .errors import Error, error_of
 
 if TYPE_CHECKING:
     import asyncio
@@ -163,6 +164,43 @@ async def wait(node: _native.Handle, start: Callable[..., bool | tuple[object] |
     finally:
         if not future.done() or future.cancelled():
             completions.cancel(token, node)
+
+
+async def wait_for_change(node: _native.Handle, start: Callable[..., bool | None],
+                          target: _native.Handle, tid: Any, *arguments: object) -> Any:
+    """As wait(), for a write or a call of the transaction. It may take effect just as its task is
+    cancelled. The program then takes it for failed, so this dooms the transaction."""
+    loop, in_flight = _loop_that_uses(node)
+    completions, futures, token = in_flight.completions, in_flight.futures, next(in_flight.tokens)
+    if start(completions, token, target, tid, *arguments):
+        return None
+    future = futures[token] = loop.create_future()
+    del in_flight  # A suspended task must not keep it from ending with the loop.
+    try:
+        return await future
+    except BaseException as raised:
+        import asyncio
+        if not future.done() or future.cancelled():
+            completions.cancel(token, node)
+        if isinstance(raised, asyncio.CancelledError):
+            await _doom_unless_cancelled(loop, futures, token, node, tid)
+        raise
+
+
+async def _doom_unless_cancelled(loop: asyncio.AbstractEventLoop, futures: dict[int, Receiver],
+                                 token: int, node: _native.Handle, tid: Any) -> None:
+    """Only the operation's own result says whether the cancellation came in time."""
+    is_cancelled = False
+    try:
+        if token in futures:
+            result = futures[token] = loop.create_future()
+            await result
+    except Error as error:
+        is_cancelled = error.code == "cancelled"
+    finally:
+        if not is_cancelled:
+            with contextlib.suppress(Error):  # The node has closed.
+                _native.node_doom(node, tid)
 
 
 async def in_thread(wait: Callable[[], _Result]) -> _Result:

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from . import _native
-from ._awaiting import wait
+from ._awaiting import wait, wait_for_change
 from ._common import Buffer, Closing
 from .errors import Error, InvalidArgument
 from .participant import AnyTid
@@ -73,10 +73,10 @@ class KeyValueSnapshot(Closing):
 class KeyValueStore:
     """An ordered store of byte strings, whose rows are all in memory. Pass it to one Node, once.
 
-    Only a successful commit confirms an exclusive read. A read with mode="exclusive" may see a
-    change that a crash can still lose, because the writers of one key share their syncs. Do not
-    report such a value to anyone before the commit has succeeded, nor after an abort. Shared reads
-    and snapshots see only what is durable.
+    All that a transaction has read is durable when it has ended, by a commit or an abort. Before
+    that, its owner's read with mode="exclusive" may be ahead of the disk, because the writers of
+    one key share their syncs. So answer from that value after the transaction has ended. Shared
+    reads, the reads of handlers and snapshots see only what is durable.
 
     The calls that take a transaction are serialisable, see its own writes, and hold their locks
     until it ends. A write is durable when its commit returns. Any thread may make any call. One
@@ -127,14 +127,15 @@ class KeyValueStore:
 
     async def put_async(self, tid: AnyTid, key: Key, value: Buffer) -> None:
         """As put(), while the event loop goes on. Await it before the commit. If it is cancelled,
-        the value may yet be written: abort the transaction."""
+        either nothing was written, or the transaction can only abort."""
         store = self.__handle()
-        await wait(self._cinnabar_node or store, _native.kv_put_async, store, tid, key, value)
+        await wait_for_change(self._cinnabar_node or store, _native.kv_put_async, store, tid, key,
+                              value)
 
     async def erase_async(self, tid: AnyTid, key: Key) -> None:
         """As erase(), and like put_async()."""
         store = self.__handle()
-        await wait(self._cinnabar_node or store, _native.kv_erase_async, store, tid, key)
+        await wait_for_change(self._cinnabar_node or store, _native.kv_erase_async, store, tid, key)
 
     async def scan_async(self, tid: AnyTid, begin: Key = b"", end: Key | None = None, *,
                          prefix: Key = b"", limit: int | None = None, reverse: bool = False,

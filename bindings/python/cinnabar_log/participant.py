@@ -74,6 +74,11 @@ class Work(Closing):
         """The commit makes it durable."""
         return _native.work_append(self._handle, record, kind)
 
+    def note_write(self) -> None:
+        """Says that the participant has changed something, as append() does. A handler's error then
+        dooms the transaction. Call it if you log changes only when you vote."""
+        _native.work_note_write(self._handle)
+
     def force(self) -> None:
         """Makes it durable now: before state is overwritten that has to be undone after a crash."""
         _native.work_force(self._handle)
@@ -167,6 +172,9 @@ class Participant(abc.ABC):
     #: If it is true, vote() may also be called when a handler returns, and again after each further
     #: call of the transaction. Question.is_early tells those calls, and Vote.NONE defers the vote.
     votes_early = False
+    #: Set it if the committed state is read without the transaction's locks. A commit then returns
+    #: at another node only after end() has returned here.
+    has_lock_free_readers = False
     _cinnabar_handle: _native.Handle | None = None
     _cinnabar_missed_an_end = False
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Literal, NamedTuple, cast, get_args
 
 from . import _native
-from ._awaiting import wait
+from ._awaiting import wait, wait_for_change
 from ._callbacks import check_callback, is_async
 from ._common import Buffer, Closing, Path, choice, milliseconds, wait_in_slices
 from ._leading import Lead
@@ -40,7 +40,8 @@ class Etcd(NamedTuple):
 
 class Call(Closing):
     """A call in flight, for one thread at a time. Its transaction cannot commit before the reply
-    has arrived. If it is closed earlier, the handler may still run, and a commit includes that."""
+    has arrived. If it times out or is closed before wait() has returned, the handler may still
+    run, so the transaction can only abort."""
 
     def wait(self) -> bytes:
         """Returns the reply, or raises the handler's Error or that of the call. Ctrl-C ends it."""
@@ -111,8 +112,9 @@ class RpcNode(Node):
         it instead, as a task that is cancelled at the call's deadline and when the node closes.
 
         The caller receives the bytes that a handler returns, and raises an Error that it returns
-        or raises. After a returned Error the transaction can still commit. After any exception it
-        can only abort. One that is no Error is logged, and has the code "failed" at the caller."""
+        or raises. After a returned Error the transaction can still commit, unless the handler has
+        written. After any exception it can only abort. One that is no Error is logged, and has the
+        code "failed" at the caller."""
         if not callable(handler):
             raise TypeError(f"a handler must be callable, not {handler!r}")
         prepare_handlers()
@@ -180,9 +182,9 @@ class RpcNode(Node):
     async def call_async(self, tid: AnyTid | None, peer: str, name: str, payload: Buffer = b"", *,
                          timeout: float | None = None) -> bytes:
         """As call(), while the event loop goes on. If it is cancelled or times out while it waits
-        for room, it is never sent. Once it has been sent, the handler may yet run."""
+        for room, it is never sent. Once it has been sent, that dooms the transaction."""
         self._lead.offer()
-        reply: bytes = await wait(self._handle, _native.rpc_call_async, self._handle, tid or NO_TID,
-                                  peer, name, payload,
-                                  0 if timeout is None else milliseconds(timeout))
+        reply: bytes = await wait_for_change(self._handle, _native.rpc_call_async, self._handle,
+                                             tid or NO_TID, peer, name, payload,
+                                             0 if timeout is None else milliseconds(timeout))
         return reply

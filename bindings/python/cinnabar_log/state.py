@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, Literal, NamedTuple, TypeVar, get_args
 
 from . import _native
-from ._awaiting import wait
+from ._awaiting import wait, wait_for_change
 from ._callbacks import check_callback, check_result
 from ._common import Buffer, choice
 from .errors import Error
@@ -153,10 +153,10 @@ class LoggedState(abc.ABC):
 
     async def write_async(self, tid: AnyTid, keys: Keys, record: Iterable[Buffer]) -> None:
         """As write(), while the event loop goes on, which matters if the log is short of space. If
-        it is cancelled, the record may yet be written: abort the transaction."""
+        it is cancelled, either nothing was written, or the transaction can only abort."""
         state = self.__handle()
-        await wait(self._cinnabar_node or state, _native.state_write_async, state, tid, _keys(keys),
-                   _fields(record))
+        await wait_for_change(self._cinnabar_node or state, _native.state_write_async, state, tid,
+                              _keys(keys), _fields(record))
 
     def write_checkpoint(self) -> None:
         """Saves the state now, so that the next recovery is short. It is durable on return."""

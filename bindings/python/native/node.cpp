@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "border.hpp"
+#include "completions.hpp"
 
 namespace cinnabar::python {
 
@@ -74,6 +75,20 @@ bool abort_transaction(Handle& transaction) {
     return true;
 }
 
+// Returns true if there is nothing to wait for.
+bool abort_transaction_async(Completions& loop, uint64_t token, Handle& transaction) {
+    if (transaction.could_deadlock() || transaction.is_abandoned) {
+        abort_transaction(transaction);
+        return true;
+    }
+    return loop.start(token, true, [&](void* context) {
+        const int32_t result = without_gil(
+            [&] { return cnb_transaction_abort_async(transaction, Completions::report, context); });
+        if (result >= 0) transaction.calls_participants = false;
+        return result;
+    });
+}
+
 void finish_abandoned(const Handle& transaction) {
     if (!transaction.is_abandoned) return;
     wait_for_helper();
@@ -112,14 +127,17 @@ NodeArguments::NodeArguments(const py::tuple& stated) try : log_(open_options_of
                 .on_alarm = alarm,
                 .context = stated[5].ptr(),
                 .on_notice = log_notice,
-                .lock_timeout_ms = stated[6].cast<uint32_t>()};
+                .lock_timeout_ms = stated[6].cast<uint32_t>(),
+                .early_return = stated[7].cast<bool>()};
 } catch (const py::cast_error&) {
-    throw py::type_error("a node's id must be a positive integer, and `restored` a bool");
+    throw py::type_error(
+        "a node's id must be a positive integer, and `restored` and `early_return` bools");
 }
 
 void add_participant(py::module_& module) {
     module.def("participant_open", [](const std::string& name, uint32_t role, bool keeps_records,
-                                      bool votes_early, const py::object& callbacks) {
+                                      bool votes_early, bool has_lock_free_readers,
+                                      const py::object& callbacks) {
         const cnb_participant_options options{.size = sizeof options,
                                               .name = c_text(name),
                                               .role = role,
@@ -129,7 +147,8 @@ void add_participant(py::module_& module) {
                                               .end = end,
                                               .context = callbacks.ptr(),
                                               .recover_in_pieces = recover,
-                                              .votes_early = votes_early};
+                                              .votes_early = votes_early,
+                                              .has_lock_free_readers = has_lock_free_readers};
         cnb_participant* participant = nullptr;
         check(cnb_participant_open(&options, &participant));
         return Handle::make(participant, callbacks);
@@ -159,6 +178,7 @@ void add_participant(py::module_& module) {
     module.def("work_append", append_to<cnb_work_append>);
     module.def("work_force", [](const Handle& work) { blocking(cnb_work_force, work); });
     module.def("work_doom", [](const Handle& work) { blocking(cnb_work_doom, work); });
+    module.def("work_note_write", [](const Handle& work) { blocking(cnb_work_note_write, work); });
     module.def("replay_next", [](const Handle& replay) {
         cnb_written one = {};
         one.size = sizeof one;
@@ -248,6 +268,9 @@ void add_node(py::module_& module) {
         blocking(cnb_node_on_end, node, c_tid(tid), when, +once, handler.ptr());
         handler.release();  // to `once`
     });
+    module.def("node_doom", [](const Handle& node, const Tid& tid) {
+        blocking(cnb_node_doom, node, c_tid(tid));
+    });
     module.def("node_drain", [](const Handle& node, uint32_t time_ms) {
         blocking(cnb_node_drain, node, time_ms);
     });
@@ -275,6 +298,7 @@ void add_node(py::module_& module) {
         check(commit_with(transaction, [&] { return cnb_transaction_commit(transaction); }));
     });
     module.def("transaction_abort", abort_transaction);
+    module.def("transaction_abort_async", abort_transaction_async);
     module.def("transaction_end", [](const Handle& transaction) {
         uint32_t outcome = 0, forces = 0;
         const char* reason = nullptr;

@@ -121,6 +121,7 @@ class TransactionalFiles final : public Service {
     std::optional<Vote> vote(const Question& question) override;
     void end(const Tid& tid, Ending how) override;
     Result<void> checkpoint_for_space() override;
+    bool has_lock_free_readers() const noexcept override { return true; }
 
     std::unique_ptr<Transactions> transactions_;
 };

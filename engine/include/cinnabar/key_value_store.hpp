@@ -5,11 +5,11 @@
 //   run_transaction(**node, [&](const Tid& tid) { return store.put(tid, "ore", "cinnabar"); });
 //   store.snapshot()->get("ore");
 //
-// Only a successful commit confirms an exclusive read. On a disk, a commit of this node alone
-// releases its locks in the store when its record is appended, so that the writers of one key share
-// their syncs. A read with LockMode::exclusive may therefore see a change that a crash can still
-// lose. Do not report such a value to anyone before the commit has succeeded, nor after an abort.
-// Shared reads, snapshots, votes and commits depend only on what is durable.
+// All that a transaction has read is durable when its commit or abort returns. On a disk, a commit
+// of this node alone releases its locks in the store when its record is appended, so that the
+// writers of one key share their syncs. Only an owner's read with LockMode::exclusive sees such a
+// commit before it is durable, so answer from that value after the transaction has ended. Shared
+// reads, the reads of handlers and snapshots see only what is durable.
 //
 // Isolation. The calls that take a Tid are serialisable, and see the transaction's own writes. They
 // hold their locks until it ends. Keys are ordered as unsigned bytes. A key or a value may be
@@ -27,7 +27,7 @@
 // Errors of the calls that take a Tid: as LockTable::acquire; record_too_large (a key or a value
 // exceeds its limit; the transaction can go on); failed (memory ran out while a commit was applied:
 // open the node again). A write also fails as LoggedState::write, and then dooms the transaction. A
-// shared read also fails as Stream::force. Node::open fails with unsupported_version if another
+// read also fails as Stream::force. Node::open fails with unsupported_version if another
 // kind of participant, or a newer release, has written under the store's name.
 #pragma once
 
@@ -66,10 +66,10 @@ class KeyValueStore final : public LoggedState {
     // It returns whether the scan goes on. The views are valid until it returns.
     using Visit = std::function<bool(std::string_view key, std::string_view value)>;
 
-    // The rows of this store at one moment. It has every commit that had returned at this node, and
-    // nothing that is not durable. Another store, or this node's part of a commit that has returned
-    // at another node, may be at another moment. A commit that a restart has left in doubt is
-    // missing until its outcome arrives. A transaction must not base a write on a snapshot.
+    // The rows of this store at one moment. It has every commit that had returned at any node, and
+    // nothing that is not durable. Only a commit that a restart or a lost session has left in doubt
+    // here is missing, until its outcome arrives. A snapshot of another store is of another
+    // moment. A transaction must not base a write on a snapshot.
     //
     // Its reads take no lock and cannot fail, and any number of threads may read at once. A copy
     // shares the rows. It may outlive the store, and keeps at most one copy of the rows in memory.
@@ -97,7 +97,7 @@ class KeyValueStore final : public LoggedState {
     ~KeyValueStore() override;
 
     // Pass `exclusive` if a write of the key will follow: two such transactions then queue, where
-    // they would otherwise deadlock. A shared read may wait for a sync.
+    // they would otherwise deadlock. A read may wait for a sync.
     Result<Value> get(const Tid& tid, std::string_view key, LockMode mode = LockMode::shared);
     Result<void> put(const Tid& tid, std::string_view key, std::string_view value);
     // It is no error if the key does not exist.
@@ -144,8 +144,9 @@ class KeyValueStore final : public LoggedState {
     void apply_commit(services::PendingWrites& writes, Lsn undurable) override;
     Lsn last_undurable_read(const Tid& tid) override;
     bool can_replay_record(const Fields& record) const override;
+    bool has_lock_free_readers() const noexcept override { return true; }
 
-    bool must_await(Lsn early_commit, LockMode mode) const;
+    bool must_await(const Tid& tid, Lsn early_commit, LockMode mode) const;
     services::RangeScan begin_scan(const Tid& tid, const KeyRange& keys, const ScanOptions& options,
                                    bool may_stop);
     Result<void> scan_in_steps(const Tid& tid, const KeyRange& keys, const ScanOptions& options,

@@ -80,6 +80,11 @@ class [[nodiscard]] Work {
     // `kind` is the service's own, below 0xFF00. Errors: as Stream::append; invalid_argument (the
     // service keeps no records).
     Result<Lsn> append(Bytes record, uint16_t kind = 0);
+    // Says that the participant has changed something for the transaction, as append() does. If a
+    // handler returns an error after that, the transaction is doomed. A participant that logs its
+    // changes only when it votes should call this. Otherwise Question::append and Question::attach
+    // fail after any error of a handler at this node.
+    void note_write();
     // Makes durable what it has appended. For services that overwrite durable state of their own:
     // only then can they undo that after a crash. Errors: as Stream::force.
     Result<void> force();
@@ -100,6 +105,7 @@ class [[nodiscard]] Work {
     node::Branch* branch_;
     Tid tid_;
     ServiceId service_;
+    bool has_noted_write_ = false;
     std::optional<Lsn> last_record_;
     std::vector<Lsn> earlier_records_;
     uint64_t bytes_ = 0;  // that copies of them take
@@ -151,7 +157,7 @@ class Question {
 
     // Appends a record before the vote, as Work::append: for services that write nothing until they
     // are asked. (Who enters the transaction while it votes is asked again.) Errors: also ended (it
-    // was answered).
+    // was answered); aborted (see Work::note_write).
     Result<Lsn> append(Bytes record, uint16_t kind = 0) const;
     // Appends these records, for a participant that does not need their LSNs. They are copied. The
     // node writes the small records of a local transaction together with its outcome, and aborts it
@@ -250,6 +256,10 @@ class Service {
     // Whether vote() or end() may wait, as for a disk or another process. An event loop that leads
     // (RpcNode::run_round) leaves the steps of commits to the node's threads if any service may.
     virtual bool may_block_event_loop() const noexcept { return true; }
+    // Whether the committed state can be read without a transaction's locks, as from a snapshot or
+    // by another program. A commit that has written here then returns at its owner's node only
+    // after end() has returned. That costs one message if the owner is at another node.
+    virtual bool has_lock_free_readers() const noexcept { return false; }
 
     // If the node has found the log low on space, returns when checkpoint_for_space() has run for
     // all services. Otherwise it only reads a flag. A writer that calls this before it appends
@@ -362,7 +372,10 @@ class Transaction {
     const Tid& tid() const { return tid_; }
 
     // Commits, or says why that cannot be. On success the services of this node have been told, and
-    // what they voted `recoverable` for is durable. Called again, it says the same.
+    // what they voted `recoverable` for is durable. Each connected node has applied the commit to
+    // its participants with Service::has_lock_free_readers, unless NodeOptions::early_return is
+    // set. If one has not done so by the deadline, the coordinator raises an alarm and stops
+    // waiting. Called again, it says the same.
     // Errors: aborted; working (some service's Work stands: end it, and try again); undecided (the
     // log has failed, or the coordinator did not answer before the deadline: Node::outcome reports
     // the outcome later; or the coordinator cannot know it: see reference/LIMITS.md). It is also
@@ -382,8 +395,17 @@ class Transaction {
     // closing). `done` may also run within RpcNode::run_round. The completions of transactions
     // that have called other nodes may run concurrently.
     Result<void> commit_async(std::function<void(Result<void>)> done);
-    // Undoes everything, unless it has ended.
+    // Undoes everything, unless it has ended. The transaction may have read commits of a
+    // KeyValueStore that were not durable yet. They are durable at return, unless confirm_reads()
+    // fails. The same holds for a commit that fails, and for the destructor.
     void abort();
+    // The same without waiting for a sync. The participants are notified within the call. `done`
+    // is called exactly once with the result of confirm_reads(), within the call if there is
+    // nothing to wait for, and otherwise as cinnabar/wait.hpp says. It must not be empty.
+    void abort_async(const std::function<void(Result<void>)>& done);
+    // After an abort, says whether all that the transaction has read is durable. Errors: io (the
+    // log has failed, so tell no one what it has read).
+    Result<void> confirm_reads() const;
     // What has become of it.
     const End& end() const { return end_; }
 
@@ -449,6 +471,9 @@ struct NodeOptions {
     // A request that has waited this long for a lock at this node fails with `aborted`, as the
     // victim of a deadlock does. Without it, only the transaction's deadline limits the wait.
     std::optional<std::chrono::milliseconds> lock_timeout = {};
+    // This node's commits return as soon as they are durable, which saves a round trip. A read
+    // without locks at another node may then lack a commit that has returned.
+    bool early_return = false;
 };
 
 // Do the records of this stream belong to a node? Then it alone appends there, and its services
@@ -486,6 +511,10 @@ class Node {
     // runs: what that uses is better kept by Breadcrumbs.
     Result<void> on_end(const Tid& tid, ServiceClass when, std::string what,
                         std::function<void(Ending)> handler);
+
+    // As Work::doom, for a transaction that is in progress here. It does nothing for any other, or
+    // after this node has voted on it.
+    void doom(const Tid& tid);
 
     // What has become of a transaction of this node: for who heard `undecided`, or was killed in
     // commit(). `undecided`: it is still not known. The last few thousand ends are remembered;

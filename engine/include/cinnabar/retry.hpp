@@ -55,7 +55,8 @@ class RetrySchedule {
 // with `aborted` and can_retry_help(), it starts over after a random pause, until `patience` has
 // passed. Every attempt has the age of the first (Node::retry). The commit is durable at return. An
 // exception of `body` aborts the transaction and is passed on.
-// Errors: those of the last attempt. After `undecided`, the transaction may yet commit.
+// Errors: those of the last attempt; as Transaction::confirm_reads, in place of the body's own.
+// After `undecided`, the transaction may yet commit.
 Result<void> run_transaction(Node& node, const TransactionBody& body,
                              std::chrono::milliseconds patience = std::chrono::seconds(60));
 

@@ -70,6 +70,7 @@ enum class Reason : uint8_t {
     log_failed,      // the outcome was written and not made durable: the log, opened again, has it
     unknown,         // whoever should coordinate knows nothing of it
     operated,        // an operator decided for a node that could not ask
+    call_failed,     // A call to that node has failed, and may have written there.
 };
 
 struct Cause {

@@ -53,6 +53,7 @@ struct TaggedReply {
     commit::ReplyTag tag;
     Addresses addresses;
     bool keeps_turns = false;
+    bool wrote_nothing = false;
 };
 
 // These concern one Message of peer.proto. Nothing: no node says so.
@@ -79,7 +80,7 @@ std::optional<NodeLife> decode(const v1::Life& life);
 void encode(const TaggedCall& tagged, ProtoWriter& out);
 std::optional<TaggedCall> decode_call(std::string_view bytes);
 void encode(const commit::ReplyTag& reply, const Addresses& addresses, bool keeps_turns,
-            ProtoWriter& out);
+            bool wrote_nothing, ProtoWriter& out);
 std::optional<TaggedReply> decode_reply(std::string_view bytes);
 
 }  // namespace cinnabar::ipc

@@ -53,7 +53,7 @@ class ClientCall final : public Interceptor {
     ClientCall(GrpcCalls& calls, const std::string& address) : calls_(calls) {
         refusal_ = count(address);
     }
-    ~ClientCall() override { has_returned({}); }
+    ~ClientCall() override { has_returned({}, true); }
 
     void Intercept(InterceptorBatchMethods* methods) override {
         if (methods->QueryInterceptionHookPoint(
@@ -64,7 +64,8 @@ class ClientCall final : public Interceptor {
             if (refusal_)
                 *methods->GetRecvStatus() = *refusal_;
             else if (call_)
-                has_returned(value_at(*methods->GetRecvTrailingMetadata(), kReplyKey));
+                has_returned(value_at(*methods->GetRecvTrailingMetadata(), kReplyKey),
+                             !methods->GetRecvStatus()->ok());
         }
         // A cancel comes from any thread, and cannot be hijacked.
         const bool is_cancel =
@@ -94,9 +95,9 @@ class ClientCall final : public Interceptor {
             methods->Hijack();
     }
 
-    void has_returned(std::optional<std::string_view> stated) {
+    void has_returned(std::optional<std::string_view> stated, bool has_failed) {
         if (const auto call = std::exchange(call_, std::nullopt))
-            calls_.host_.end_call(call->call, stated);
+            calls_.host_.end_call(call->call, stated, has_failed);
     }
 
     GrpcCalls& calls_;
@@ -115,7 +116,9 @@ class ServerCall final : public Interceptor {
         : calls_(calls), info_(info), context_(*info.server_context()) {}
     ~ServerCall() override {
         if (is_handled_) end_handling();
-        if (is_inside_) calls_.host_.leave(call_.call.tag, {}, Services::elsewhere);
+        if (!is_inside_) return;
+        calls_.host_.check_writes(call_.call.tag.tid, turns_.get(), true);
+        calls_.host_.leave(call_.call.tag, {}, Services::elsewhere);
     }
 
     const Result<Tid>& tid() const { return tid_; }
@@ -184,11 +187,13 @@ class ServerCall final : public Interceptor {
         const std::string name = method();
         const Services called = services_called();
         GrpcHost& host = calls_.host_;
+        const bool has_written =
+            host.check_writes(tag.tid, turns_.get(), !methods->GetSendStatus().ok());
         bool is_closed = false;
         {
             std::lock_guard lock(calls_.mutex_);
             is_closed = calls_.is_closed_;
-            if (!is_closed) calls_.leaving_[name_of(tag)] = methods;
+            if (!is_closed) calls_.leaving_[name_of(tag)] = {methods, has_written};
         }
         host.leave(tag, name, called);
         if (is_closed) methods->Proceed();
@@ -213,17 +218,17 @@ class ServerCall final : public Interceptor {
 };
 
 void GrpcCalls::reply(const commit::CallTag& call, const commit::ReplyTag& tag) {
-    InterceptorBatchMethods* methods = nullptr;
+    Leaving status;
     {
         std::lock_guard lock(mutex_);
         const auto leaving = leaving_.extract(name_of(call));
         if (!leaving) return;  // its handler was given up
-        methods = leaving.mapped();
+        status = leaving.mapped();
     }
-    if (auto bytes = host_.encode_reply(call.tid, tag))
-        methods->GetSendTrailingMetadata()->emplace(kReplyKey, std::move(*bytes));
+    if (auto bytes = host_.encode_reply(call.tid, tag, status.has_written))
+        status.methods->GetSendTrailingMetadata()->emplace(kReplyKey, std::move(*bytes));
     crash_place("reply");
-    methods->Proceed();
+    status.methods->Proceed();
     crash_place("replied");
 }
 
@@ -234,7 +239,7 @@ void GrpcCalls::close() {
         is_closed_ = true;
         leaving.swap(leaving_);
     }
-    for (const auto& [name, methods] : leaving) methods->Proceed();
+    for (const auto& [name, status] : leaving) status.methods->Proceed();
 }
 
 Result<ServerCall*> GrpcCalls::handled_in(const grpc::ServerContextBase& context) const {

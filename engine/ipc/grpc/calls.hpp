@@ -46,6 +46,12 @@ class GrpcCalls {
     friend class ClientCall;
     friend class ServerCall;
 
+    // A status that waits for its reply's tag.
+    struct Leaving {
+        grpc::experimental::InterceptorBatchMethods* methods = nullptr;
+        bool has_written = false;
+    };
+
     Result<ServerCall*> handled_in(const grpc::ServerContextBase& context) const;
 
     GrpcHost& host_;
@@ -53,7 +59,7 @@ class GrpcCalls {
 
     mutable std::mutex mutex_;
     std::unordered_map<const grpc::ServerContextBase*, ServerCall*> handled_;
-    std::map<CallName, grpc::experimental::InterceptorBatchMethods*> leaving_;
+    std::map<CallName, Leaving> leaving_;
     bool is_closed_ = false;
 };
 

@@ -31,17 +31,22 @@ Result<TaggedCall> CallTags::begin(const Tid& tid, const Peer& callee,
         });
 }
 
-void CallTags::end(const TaggedCall& call, std::optional<std::string_view> reply) const {
+void CallTags::end(const TaggedCall& call, std::optional<std::string_view> reply,
+                   bool has_failed) const {
     if (!peers_.during(call.call.tag.callee, call.session,
-                       [&] { end_within_session(call, reply); }))
-        end_within_session(call, {});
+                       [&] { end_within_session(call, reply, has_failed); }))
+        end_within_session(call, {}, has_failed);
 }
 
-void CallTags::end_within_session(const TaggedCall& call,
-                                  std::optional<std::string_view> reply) const {
+void CallTags::end_within_session(const TaggedCall& call, std::optional<std::string_view> reply,
+                                  bool has_failed) const {
     constexpr auto kElsewhere = node::Services::elsewhere;
     const commit::CallTag& tag = call.call.tag;
     std::optional<TaggedReply> read = reply ? decode_reply(*reply) : std::nullopt;
+    if (!read && has_failed) manager_->remote().call_failed(tag);
+    const bool is_of_handler = !call.call.is_owned_here || !call.lineage.ancestors.empty();
+    if (is_of_handler && !(read && (read->wrote_nothing || read->tag.settled)))
+        manager_->remote().note_remote_write(tag.tid);
     if (!read) return manager_->remote().call_returned(tag, {}, kElsewhere);
     peers_.hear_of(read->addresses, tag.callee.node);
     if (read->keeps_turns) turns_.add_keeper(tag.tid, call.lineage, tag.callee.node);
@@ -106,10 +111,11 @@ EarlyVote CallTags::early_vote(const commit::CallTag& call, std::string_view met
     return is_linked ? early_votes_(method) : EarlyVote::off;
 }
 
-bool CallTags::encode_reply(const Tid& tid, const commit::ReplyTag& reply, ProtoWriter& out) const {
+bool CallTags::encode_reply(const Tid& tid, const commit::ReplyTag& reply, bool has_written,
+                            ProtoWriter& out) const {
     Addresses addresses;
     peers_.introduce(reply.reports, addresses);
-    encode(reply, addresses, turns_.keeps_turns(tid), out);
+    encode(reply, addresses, turns_.keeps_turns(tid), !has_written, out);
     return out.size() <= kTagBytesMax;
 }
 

@@ -35,9 +35,11 @@ class CallTags final : private HandlerTurns::Host {
         return {id(), manager_->executor().is_own_thread() || is_server_thread()};
     }
     // Call it once after begin(), with the reply's tag if one has arrived. It does not block.
-    void end(const TaggedCall& call, std::optional<std::string_view> reply) const;
+    // A call that has failed without one dooms its transaction, because its handler may have run.
+    void end(const TaggedCall& call, std::optional<std::string_view> reply, bool has_failed) const;
     // The same, where a reply is given only during Peers::during or a call of the Peers::Host.
-    void end_within_session(const TaggedCall& call, std::optional<std::string_view> reply) const;
+    void end_within_session(const TaggedCall& call, std::optional<std::string_view> reply,
+                            bool has_failed) const;
 
     // --- At the callee ---
 
@@ -54,7 +56,8 @@ class CallTags final : private HandlerTurns::Host {
     Result<Work> enter_standing(const NodeLife& caller, uint64_t session) const;
     EarlyVote early_vote(const commit::CallTag& call, std::string_view method) const;
     // Returns false if the tag is too long to be sent.
-    bool encode_reply(const Tid& tid, const commit::ReplyTag& reply, ProtoWriter& out) const;
+    bool encode_reply(const Tid& tid, const commit::ReplyTag& reply, bool has_written,
+                      ProtoWriter& out) const;
 
   private:
     NodeId id() const override { return manager_->life().node; }

@@ -18,13 +18,21 @@ bool is_one_of(const commit::Message& message) {
     return (std::holds_alternative<Kinds>(message) || ...);
 }
 
+Urgency urgency_of(const commit::Message& message) {
+    if (is_one_of<commit::Acknowledged>(message)) return Urgency::acknowledgement;
+    if (const auto* const ended = std::get_if<commit::Ended>(&message))
+        return ended->wants_applied ? Urgency::question : Urgency::notice;
+    return is_one_of<commit::Applied>(message) ? Urgency::notice : Urgency::question;
+}
+
 }  // namespace
 
 // The key gives no right to send those messages (Transaction::may_say), so they need no proof.
 void Outbox::add(const commit::Message& message, uint64_t key, Addresses& addresses,
                  ProtoWriter& packet) const {
     using namespace commit;  // NOLINT(google-build-using-namespace)
-    const bool needs_proof = key != 0 && !is_one_of<Voted, Commit, Acknowledged, Inquiry>(message);
+    const bool needs_proof =
+        key != 0 && !is_one_of<Voted, Commit, Acknowledged, Applied, Inquiry>(message);
     packet.nested(v1::Packet::kMessagesFieldNumber,
                   [&] { encode(message, needs_proof ? proof_of_key(key, self_) : 0, packet); });
     const auto name_nodes = [&](const auto& one) {
@@ -41,10 +49,7 @@ void Outbox::write(Session& session, const commit::Message& message, uint64_t ke
     Addresses addresses;
     add(message, key, addresses, packet);
     encode(addresses, packet);
-    session.send_bytes(packet.view(), {},
-                       is_one_of<commit::Acknowledged>(message) ? Urgency::acknowledgement
-                       : is_one_of<commit::Ended>(message)      ? Urgency::notice
-                                                                : Urgency::question);
+    session.send_bytes(packet.view(), {}, urgency_of(message));
     crash_place("sent", commit::kMessageNames[message.index()]);
 }
 

@@ -59,6 +59,7 @@ class OutgoingCall final : public detail::Wait<std::string> {
     void interrupt(Why why) override;
     void schedule_report() override;
     Error timed_out() const;
+    void time_out();
     bool wait_until(Time end);
     bool sleep_until(Time end);
     // Only the first call counts. It tells the manager, and then the caller.
@@ -75,6 +76,7 @@ class OutgoingCall final : public detail::Wait<std::string> {
     Time deadline_;
     bool ends_with_transaction_ = false;  // The deadline is that of the transaction.
     std::unique_ptr<Unsent> unsent_;
+    bool is_known_to_have_ended_ = false;  // wait_for() has told the caller so.
 
     // The channel's mutex guards these. The thread that sends the call sets the tag.
     Stage stage_ = Stage::sending;

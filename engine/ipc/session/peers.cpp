@@ -301,10 +301,13 @@ void Peers::undelivered(std::vector<Letter> letters) {
 void Peers::send(NodeId to, const commit::Message& message, uint64_t key) {
     Lock lock(mutex_);
     if (!core_) return;  // The manager repeats its messages to each node that it meets.
-    if (const auto* const ended = std::get_if<commit::Ended>(&message);
-        ended != nullptr && ended->outcome == Outcome::aborted && to.has_log())
+    const auto* const ended = std::get_if<commit::Ended>(&message);
+    if (ended != nullptr && ended->outcome == Outcome::aborted && to.has_log())
         perhaps_in_doubt_.insert(to);
-    if (const Sessions::Met met = core_->met(to); met.is_ready) {
+    const Sessions::Met met = core_->met(to);
+    // The message may wait until the node has been dialled, but the commit's owner must not.
+    const bool releases_owner = ended != nullptr && ended->wants_applied && met.peer == nullptr;
+    if (met.is_ready) {
         const std::shared_ptr<Channel> channel = slots_.at(met.session)->channel;
         if (channel->has_unsent_requests() &&
             channel->defers(subject_of(message),
@@ -315,7 +318,7 @@ void Peers::send(NodeId to, const commit::Message& message, uint64_t key) {
             return outbox_->write(channel->session(), message, key);
         }
     }
-    if (core_->send({to, message, key})) return;
+    if (core_->send({to, message, key}) && !releases_owner) return;
     lock.unlock();
     manager_->remote().undelivered(to, message);
 }

@@ -133,6 +133,7 @@ class NoEffects final : public commit::Effects {
     void admitted(const commit::CallTag&) override {}
     void refused(const Tid&, commit::Refusal) override {}
     void handed_over(const Tid&) override {}
+    void visible(const Tid&) override {}
     std::optional<Lsn> append(const commit::Record&) override { return {}; }
     void force(Lsn) override {}
     void send(NodeId, commit::Message, Lsn) override {}

@@ -19,6 +19,16 @@ tl::unexpected<Error> already_answered(const Tid& tid) {
                                  " was already answered: no records can be added to the vote");
 }
 
+// The node cannot know which handler such records are for.
+Result<void> check_unnoted_writes(Branch& branch, ServiceId service) {
+    if (!branch.handlers.has_failed_handler() || branch.participation_of(service).has_noted_write)
+        return {};
+    return fail(Errc::aborted,
+                "a handler of transaction " + text_of(branch.tid) +
+                    " has failed, and may have caused these records: have the participant call "
+                    "Work::note_write for each change");
+}
+
 // Another participant may release the log between the two calls. Then the record has a newer copy.
 Result<Reader> open_reader_at(const Stream& stream, Lsn origin) {
     for (;;) {
@@ -64,6 +74,8 @@ Result<Lsn> ParticipantLog::append_before_vote(const Tid& tid, ServiceId service
         std::lock_guard lock(mutex_.of(tid));
         if (!table_.awaits_vote(tid, service, request)) return already_answered(tid);
         Branch& branch = table_.branch(tid);
+        if (auto noted = check_unnoted_writes(branch, service); !noted)
+            return fail(std::move(noted.error()));
         if (auto done = branch.log_attached(log_); !done) return fail(std::move(done.error()));
         branch.participation_of(service).begin_enlistment(log_);
     }
@@ -90,6 +102,8 @@ Result<void> ParticipantLog::attach(const Tid& tid, ServiceId service, uint32_t 
         std::lock_guard lock(mutex_.of(tid));
         if (!table_.awaits_vote(tid, service, request)) return already_answered(tid);
         Branch& branch = table_.branch(tid);
+        if (!records.empty())
+            if (auto noted = check_unnoted_writes(branch, service); !noted) return noted;
         bytes += branch.attached.bytes() + branch.attached.size() * copy_bytes(0);
         if (branch.is_short() &&
             bytes <= std::min(kAttachedBytesMax, log_.pool().stream().record_bytes_max())) {

@@ -24,6 +24,9 @@ struct Manager::ServiceAccess {
     }
     static StoreHooks* store_hooks(const Service& service) { return service.store_hooks_; }
     static bool may_block(const Service* service) { return service->may_block_event_loop(); }
+    static bool has_lock_free_readers(const Service& service) {
+        return service.has_lock_free_readers();
+    }
     static void end(Service& service, const Tid& tid, Ending how) { service.end(tid, how); }
     static Result<void> checkpoint_for_space(Service& service) {
         return service.checkpoint_for_space();
@@ -125,6 +128,11 @@ std::vector<ServiceId> Participants::ids() const {
 
 bool Participants::keeps_records(ServiceId id) const {
     return Access::keeps_records(at(id));
+}
+
+bool Participants::has_lock_free_readers(ServiceId id) const {
+    const Service* const service = find(id);
+    return service != nullptr && Access::has_lock_free_readers(*service);
 }
 
 bool Participants::is_any_absent() const {

@@ -46,6 +46,8 @@ class Participants {
     std::vector<ServiceId> ids() const;
     // The participant must be registered.
     bool keeps_records(ServiceId id) const;
+    // As Service::has_lock_free_readers. It is false for a participant that is not registered.
+    bool has_lock_free_readers(ServiceId id) const;
     size_t record_keepers() const { return record_keepers_; }
     // True if Service::may_block_event_loop is for one of the program's services.
     bool may_block_event_loop() const;

@@ -11,8 +11,15 @@ namespace cinnabar::node {
 
 Result<PendingWait> force_async(const Service& service, Lsn lsn,
                                 std::function<void(Result<void>)> done) {
+    return force_async(Manager::behind(service), lsn, std::move(done));
+}
+
+bool defer_wait_for(const Service& service, const Tid& tid, Lsn early_commit) {
+    return Manager::behind(service).defer_wait_for(tid, early_commit);
+}
+
+Result<PendingWait> force_async(Manager& manager, Lsn lsn, std::function<void(Result<void>)> done) {
     const OnMemoryShortage waits(OnMemoryShortage::wait);
-    Manager& manager = Manager::behind(service);
     return manager.waits().enter().map([&] {
         const auto wait = std::make_shared<detail::SteppedWait>();
         manager.driver().forces().add(

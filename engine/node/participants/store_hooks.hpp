@@ -27,12 +27,18 @@ class StoreHooks {
     virtual StoreCounters counters() = 0;
 };
 
-// The participant of these two is in a node of this process.
+// The participant of these three is in a node of this process.
 
 // Service::force without a thread (cinnabar/wait.hpp).
 Result<PendingWait> force_async(const Service& service, Lsn lsn,
                                 std::function<void(Result<void>)> done);
+// The transaction has read an early commit that is not durable. Returns true if its end will wait
+// for that, whatever the outcome is. After false, the read itself must wait.
+bool defer_wait_for(const Service& service, const Tid& tid, Lsn early_commit);
 // Answers `only_locks` when the record is durable, or `abort` if the force fails.
 void vote_when_durable(const Service& service, const Question& question, Lsn lsn);
+
+// As above, for the node itself.
+Result<PendingWait> force_async(Manager& manager, Lsn lsn, std::function<void(Result<void>)> done);
 
 }  // namespace cinnabar::node

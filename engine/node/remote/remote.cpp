@@ -165,6 +165,29 @@ void Remote::call_returned(const commit::CallTag& call,
     driver_.submit(commit::CallReturned{call.tid, call.callee, call.number, reply}, called);
 }
 
+void Remote::doom(const Tid& tid, const Cause& cause) {
+    const OnMemoryShortage waits(OnMemoryShortage::wait);
+    Actions actions;
+    driver_.step(commit::RequestAbort{tid, false, cause}, actions);
+    driver_.run_elsewhere(std::move(actions));
+}
+
+// The timer may not have noticed yet that the deadline has passed.
+void Remote::call_failed(const commit::CallTag& call) {
+    const std::lock_guard lock(to_.mutex.of(call.tid));
+    const Branch* const branch = to_.table.find_branch(call.tid);
+    if (branch == nullptr) return;
+    doom(call.tid, to_.executor.now() >= branch->timers.deadline()
+                       ? Cause{Reason::deadline, to_.self().node}
+                       : Cause{Reason::call_failed, call.callee.node});
+}
+
+void Remote::note_remote_write(const Tid& tid) {
+    const std::lock_guard lock(to_.mutex.of(tid));
+    if (Branch* const branch = to_.table.find_branch(tid))
+        branch->handlers.note_unattributed_write();
+}
+
 // The handler is not a participant itself. The participants that it uses enlist on their own.
 Result<void> Remote::admit(const Call& call, std::string_view method) {
     const OnMemoryShortage waits(OnMemoryShortage::wait);
@@ -178,7 +201,10 @@ Result<void> Remote::admit(const Call& call, std::string_view method) {
             old->occupied = call.occupied;
             old->idle_since.reset();
             old->place.ticket.forget_timeout();
-            if (leaf_path_.admit_next(*old, call.tag)) return {};
+            if (leaf_path_.admit_next(*old, call.tag)) {
+                old->handlers.on_call_admitted();
+                return {};
+            }
         }
         driver_.promotion().promote(*old);
     }
@@ -225,6 +251,7 @@ Result<void> Remote::admit(const Call& call, std::string_view method) {
         branch.has_conflicts = call.has_conflicts;
         branch.occupied = call.occupied;
     }
+    branch.handlers.on_call_admitted();
     adopt_deadline(branch, now, call.time_left, to_.timers);
     return {};
 }
@@ -238,11 +265,28 @@ Result<void> Remote::check_not_over(const Tid& tid) {
     return fail(Errc::timed_out, "the deadline of transaction " + text_of(tid) + " has passed");
 }
 
+bool Remote::check_writes(const Tid& tid, const HandlerTurns::Handler* handler, bool has_failed) {
+    if (handler == nullptr) return false;
+    if (handler->has_written() && !has_failed) return true;
+    const std::lock_guard lock(to_.mutex.of(tid));
+    Branch* const branch = to_.table.find_branch(tid);
+    if (branch == nullptr) return false;
+    const bool has_written = handler->has_written() || branch->handlers.has_unattributed_write();
+    if (has_failed && has_written)
+        doom(tid, {Reason::call_failed, to_.self().node});
+    else if (has_failed)
+        branch->handlers.on_failure_without_write();
+    return has_written;
+}
+
 void Remote::leave(const commit::CallTag& call, EarlyVote early, Services called) {
     const OnMemoryShortage waits(OnMemoryShortage::wait);
     ShardLock lock(to_.mutex.of(call.tid));
     Branch* const branch = to_.table.find_branch(call.tid);
-    if (branch != nullptr) note_if_missed(branch->place, to_.executor.now());
+    if (branch != nullptr) {
+        note_if_missed(branch->place, to_.executor.now());
+        branch->handlers.on_handler_left();
+    }
     if (branch != nullptr && branch->is_short()) {
         if (called != Services::elsewhere && peers_.is_connected(call.caller.node) &&
             leaf_path_.end_call(*branch, call.number, early, called, lock))
@@ -281,6 +325,11 @@ bool Remote::receive_on_short_path(const NodeLife& from, const commit::Message& 
     if (branch == nullptr) return false;
     if (const auto* ack = std::get_if<commit::Acknowledged>(&message))
         return driver_.owner_path().take_ack(*branch, from, *ack);
+    if (std::holds_alternative<commit::Applied>(message)) {
+        if (!OwnerPath::take_applied(*branch, from)) return false;
+        driver_.report_if_visible(*branch, lock, called);
+        return true;
+    }
     if (const auto* voted = std::get_if<commit::Voted>(&message)) {
         if (!driver_.owner_path().take_vote(*branch, from, *voted)) return false;
         if (branch->path.stage == ShortState::Stage::committed)

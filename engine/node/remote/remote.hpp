@@ -45,12 +45,20 @@ class Remote {
     // `reply` is empty if the call failed and it is unknown how far it got.
     void call_returned(const commit::CallTag& call, const std::optional<commit::ReplyTag>& reply,
                        Services called = Services::in_this_thread);
+    // Dooms the transaction of a call that has failed without a reply. Call it before
+    // call_returned().
+    void call_failed(const commit::CallTag& call);
+    // A handler's call may have written at another node. Call it before call_returned().
+    void note_remote_write(const Tid& tid);
     // Registers an incoming call. Its handler must not run if this fails. Errors: as make_call;
     // over_limit, unavailable (the node drains), permission (the call has the wrong key);
     // aborted (the node is overloaded with calls of this method).
     Result<void> admit(const Call& call, std::string_view method = {});
     // Call it before the handler of an admitted call begins. Errors: aborted, timed_out.
     Result<void> check_not_over(const Tid& tid);
+    // Call it before leave(). Returns whether the handler may have written, and dooms the
+    // transaction if it has failed after that. `handler` is null if none has begun.
+    bool check_writes(const Tid& tid, const HandlerTurns::Handler* handler, bool has_failed);
     // The handler of an admitted call has returned. Transport::reply says when the reply may leave.
     void leave(const commit::CallTag& call, EarlyVote early,
                Services called = Services::in_this_thread);
@@ -81,6 +89,7 @@ class Remote {
                                Services called);
     Actions accept(const NodeLife& from, const commit::Message& message, uint64_t proof);
     // The caller of these holds the mutex of the transaction's shard.
+    void doom(const Tid& tid, const Cause& cause);
     const commit::CallTracker* calls_of(const Tid& tid) const;
     std::optional<commit::Ended> recall_outcome(const commit::Inquiry& inquiry);
 

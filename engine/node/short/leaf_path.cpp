@@ -190,6 +190,9 @@ bool LeafPath::cast_vote(Branch& branch, Reply& reply) const {
         return true;
     }
 
+    reply.has_lock_free_readers = std::ranges::any_of(prepared.services, [this](ServiceId id) {
+        return to_.participants.has_lock_free_readers(id);
+    });
     prepared.tid = reply.tid;
     prepared.coordinator = reply.tid.birth;
     fill_report(reply, prepared.report);
@@ -209,6 +212,7 @@ void LeafPath::fill_report(const Reply& reply, commit::Report& report) const {
     report.released = reply.vote == Vote::read_only;
     report.told = reply.has_one_phase;
     report.only_locks = reply.only_locks;
+    report.has_lock_free_readers = reply.has_lock_free_readers;
     commit::Edge& caller = report.heard.emplace_back();
     caller.node = reply.tid.birth;
     caller.calls.add(reply.calls);
@@ -263,6 +267,7 @@ bool LeafPath::take_commit(Branch& branch, const NodeLife& from,
         branch.path.commit_record = record;
     }
     ++branch.cost.outcome.messages;
+    branch.leaf().wants_applied = outcome.wants_applied;
     branch.path.move_to(ShortState::Stage::committed);
     return true;
 }
@@ -290,7 +295,13 @@ void LeafPath::apply_commit(Branch& branch, Services called) const {
     to_.stats.of(tid).count_sent(ack);
     to_.stats.of(tid).count_outcome(Outcome::committed);
     to_.table.machine().of(tid).note_commit(tid, record);
+    const bool wants_applied = branch.leaf().wants_applied;
     close(branch);
+    if (!wants_applied) return;
+    const commit::Message applied = commit::Applied{tid};  // Rule 4.
+    to_.stats.of(tid).count_sent(applied);
+    lock.unlock();
+    to_.transport.send(tid.birth.node, applied, 0);
 }
 
 Actions LeafPath::take_resumed(Branch& branch) const {

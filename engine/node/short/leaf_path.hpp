@@ -6,6 +6,7 @@
 //   1. The prepare record is durable before the vote leaves.
 //   2. A further call withdraws the vote in the log, before its own records.
 //   3. The commit record is durable before the acknowledgement leaves.
+//   4. The participants have applied the commit before the message `applied` leaves.
 //
 // Has no state of its own. The caller holds the mutex of the transaction's shard. A method that
 // returns null or false has changed nothing, and the event is the machine's.
@@ -46,6 +47,7 @@ class LeafPath {
         Vote vote = Vote::none;
         bool has_one_phase = false;
         bool only_locks = false;
+        bool has_lock_free_readers = false;
     };
 
     bool is_from_root(const commit::CallTag& call) const;

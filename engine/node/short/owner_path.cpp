@@ -237,6 +237,11 @@ std::optional<End> OwnerPath::complete(Branch& branch, ShardLock& lock) const {
     to_.outcomes.of(tid).remember(tid, end.outcome);
     if (is_distributed) {
         await_acks(branch, end.cost);
+        if (!branch.root().pending_applies.empty()) {  // Rule 5.
+            branch.held_end = end;
+            branch.resumed = std::make_unique<Actions>();
+            return {};
+        }
     } else {
         to_.stats.of(tid).count_outcome(end.outcome);
         to_.table.close_branch(branch);
@@ -261,13 +266,21 @@ bool OwnerPath::announce(Branch& branch, ShardLock& lock) const {
     const std::optional<Lsn> record = branch.path.commit_record;
     RootState& root = branch.root();
     root.is_announced = true;
+    if (!to_.table.options().early_return &&
+        !commit::mutant(commit::Mutant::short_applies_not_awaited))
+        for (const commit::Report& leaf : root.calls.reports())
+            if (leaf.has_lock_free_readers) root.pending_applies.push_back(leaf.node.node);
+    const commit::PendingApplies::Nodes asked = root.pending_applies;
     lock.unlock();
     const bool is_durable = !record || commit::mutant(commit::Mutant::short_outcome_early) ||
                             force_record(to_, *record, is_release_due);
     if (is_durable) {
-        for (const commit::Debt& leaf : root.pending_acks)
-            to_.transport.send(leaf.node.node,
-                               commit::Ended{branch.tid, Outcome::committed, {}, leaf.node}, 0);
+        for (const commit::Debt& leaf : root.pending_acks) {
+            const bool wants_applied = std::ranges::count(asked, leaf.node.node) != 0;
+            to_.transport.send(
+                leaf.node.node,
+                commit::Ended{branch.tid, Outcome::committed, {}, leaf.node, wants_applied}, 0);
+        }
         if (record) to_.acks.send_durable();
     }
     lock.lock();
@@ -280,17 +293,28 @@ void OwnerPath::await_acks(Branch& branch, Cost& cost) const {
         ++cost.outcome.messages;
         to_.stats.of(branch.tid).count_sent(commit::Ended{});
     }
+    cost.outcome.messages += branch.cost.outcome.messages;  // A leaf may have applied it already.
     cost.votes = branch.cost.votes;
     branch.cost = cost;
     branch.path.move_to(Stage::awaits_acks);
     to_.timers.schedule_retry(branch.timers, TimerQueue::Retry::outcome);
 }
 
+bool OwnerPath::take_applied(Branch& branch, const NodeLife& from) {
+    if (!branch.is_root() ||
+        branch.root().pending_applies.erase_if([&](NodeId leaf) { return leaf == from.node; }) == 0)
+        return false;
+    ++branch.cost.outcome.messages;
+    return true;
+}
+
 // Rule 4. If the log refuses the last record, a restart only resends the outcome.
 bool OwnerPath::take_ack(Branch& branch, const NodeLife& from,
                          const commit::Acknowledged& ack) const {
-    if (branch.path.stage != Stage::awaits_acks || ack.is_mismatch) return false;
-    CNB_CHECK(!branch.has_owner && !branch.is_forgotten);
+    if (branch.path.stage != Stage::awaits_acks || ack.is_mismatch ||
+        std::ranges::count(branch.root().pending_applies, from.node) != 0)
+        return false;
+    CNB_CHECK(!branch.is_forgotten);
     commit::Debts& pending = branch.root().pending_acks;
     if (pending.erase_if([&](const commit::Debt& leaf) { return leaf.node == from; }) == 0)
         return false;

@@ -9,6 +9,7 @@
 //      KeyValueStore learns of a local commit on a disk at once (COMMIT.md, "Early release").
 //   3. It is written only after every leaf has voted on all its calls.
 //   4. It is kept until every leaf has acknowledged it.
+//   5. The owner learns of it after each leaf that is read without locks has applied it.
 // A transaction that has only readers needs no record (COMMIT.md, "Readers").
 //
 // Has no state of its own. The caller holds the mutex of the transaction's shard.
@@ -28,16 +29,19 @@ class OwnerPath {
     OwnerPath(const Stepper& stepper, const Sharded<std::shared_ptr<Gate>>& gates)
         : to_(stepper.targets()), stepper_(stepper), promotion_(stepper), gates_(gates) {}
 
-    // These four return nothing, or false, if the event is the machine's.
+    // These five return nothing, or false, if the event is the machine's.
     std::optional<commit::CallTag> make_call(Branch& branch, const NodeLife& callee) const;
     static bool take_reply(Branch& branch, const commit::CallTag& call,
                            const commit::ReplyTag& reply);
     // The last vote leads to the stage `committed`. The caller must then have complete() called.
     bool take_vote(Branch& branch, const NodeLife& from, const commit::Voted& voted) const;
     bool take_ack(Branch& branch, const NodeLife& from, const commit::Acknowledged& ack) const;
+    // The message is Applied. If the branch then has a held commit that awaits no other leaf, the
+    // caller must report it.
+    static bool take_applied(Branch& branch, const NodeLife& from);
 
     // Commits or aborts, and releases the mutex while it forces the log or calls a participant. It
-    // returns nothing if the transaction was promoted, or awaits votes. The owner's request has
+    // returns nothing if the transaction was promoted, or awaits leaves. The owner's request has
     // then been taken if `branch.resumed` is set, and the caller must run those actions.
     std::optional<End> finish(Branch& branch, bool commit, ShardLock& lock) const {
         return reach_outcome(branch, commit, lock) ? complete(branch, lock) : std::nullopt;

@@ -36,6 +36,7 @@ class PastEffects final : public commit::Effects {
     void reply(const commit::CallTag&, commit::ReplyTag, Lsn) override {}
     void end(const Tid&, ServiceId, Ending, Lsn) override {}
     void finished(const Tid&, Outcome, Cause, Lsn) override {}
+    void visible(const Tid&) override {}
     void watch_deadline(const Tid&) override {}
     void retry_later(const Tid&) override {}
 
@@ -93,6 +94,10 @@ void Promotion::replay_owner(Branch& branch, ShortState::Stage stage) const {
     }
     replay_notifications(branch, actions);
     if (!branch.is_root() || !branch.root().is_announced) return;
+    for (const commit::Report& leaf : branch.root().calls.reports())
+        if (leaf.has_lock_free_readers &&
+            std::ranges::count(branch.root().pending_applies, leaf.node.node) == 0)
+            replay(branch, commit::Received{leaf.node, commit::Applied{tid}}, actions);
     if (actions != nullptr) return actions->sends.clear();
     for (const commit::Report& leaf : branch.root().calls.reports())
         if (std::ranges::count(branch.root().pending_acks, leaf.node, &commit::Debt::node) == 0)
@@ -116,7 +121,7 @@ void Promotion::replay_leaf(Branch& branch, ShortState::Stage stage) const {
                of_vote);
     replay_votes(branch, of_vote, leaf.prepare_record);
     if (stage != Stage::committed) return;
-    const commit::Ended outcome{branch.tid, Outcome::committed, {}, to_.self()};
+    const commit::Ended outcome{branch.tid, Outcome::committed, {}, to_.self(), leaf.wants_applied};
     replay(branch, commit::Received{call.caller, outcome}, leaf.resumed.get(),
            branch.path.commit_record);
     replay_notifications(branch, leaf.resumed.get());
@@ -179,7 +184,9 @@ void Promotion::replay_votes(Branch& branch, Actions* actions, std::optional<Lsn
         if (!part.path.is_asked) continue;
         part.path.request = std::exchange(part.queued_request, 0);
         if (part.path.has_answered)
-            replay(branch, commit::VoteGiven{tid, part.service, part.path.request, part.path.vote},
+            replay(branch,
+                   commit::VoteGiven{tid, part.service, part.path.request, part.path.vote, false,
+                                     to_.participants.has_lock_free_readers(part.service)},
                    actions, logged);
     }
 }
@@ -208,6 +215,7 @@ void Promotion::take_vote(commit::VoteGiven vote, Actions& actions) const {
         vote.vote == Vote::none && parts.participant.may_defer(vote.service, parts.services);
     if (auto alarm = to_.participants.check_vote(vote, part.has_records(), may_defer))
         actions.alarms.push_back(std::move(*alarm));
+    vote.has_lock_free_readers = to_.participants.has_lock_free_readers(vote.service);
     stepper_.step(vote, actions);
 }
 

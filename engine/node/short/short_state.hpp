@@ -7,6 +7,7 @@
 #include <optional>
 
 #include "commit/call_tracker.hpp"
+#include "commit/pending_applies.hpp"
 #include "commit/protocol.hpp"
 #include "node/actions.hpp"
 
@@ -22,7 +23,7 @@ struct ShortState {
         awaits_votes,  // A root has sent prepare requests.
         committed,
         aborted,
-        awaits_acks,  // A root has reported the commit to its owner.
+        awaits_acks,  // A root has notified its leaves and its own participants.
     };
     // A root is owned here and has called other nodes. A leaf has been called by its root alone.
     enum class Shape : uint8_t { local, root, leaf };
@@ -49,6 +50,7 @@ struct ShortState {
 struct RootState {
     commit::CallTracker calls;
     commit::Debts pending_acks = {};
+    commit::PendingApplies::Nodes pending_applies = {};  // They are set with `is_announced`.
     uint32_t missing_votes = 0;
     bool is_announced = false;  // The owner's thread sends the outcome, even after a promotion.
 };
@@ -62,6 +64,7 @@ struct LeafState {
     bool is_prepared = false;  // A volatile vote has no record.
     std::optional<Lsn> prepare_record = {};
     bool has_withdrawn = false;  // It was prepared before the last call.
+    bool wants_applied = false;  // The commit has asked for that message.
     // What the thread that calls the participants has yet to do after a promotion.
     std::unique_ptr<Actions> resumed = {};
 };

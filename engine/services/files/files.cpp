@@ -73,6 +73,14 @@ class TransactionalFiles::Transactions {
         return result;
     }
 
+    // The same for a call that changes the state.
+    template <class Use>
+    Result<void> change(const Tid& tid, const Use& use) {
+        const Result<void> changed = call(tid, use);
+        if (!changed) return changed;
+        return owner_.enter(tid).map([](Work work) { work.note_write(); });
+    }
+
     void recover(Replay& replay);
     Vote vote(const Question& question);
     void end(const Tid& tid, Ending how);
@@ -339,50 +347,50 @@ Result<std::string> TransactionalFiles::read_for_update(const Tid& tid, std::str
 }
 Result<void> TransactionalFiles::create(const Tid& tid, std::string_view path,
                                         std::string_view content) {
-    return transactions_->call(tid, [&](auto& own) { own.view.write(path, content, true); });
+    return transactions_->change(tid, [&](auto& own) { own.view.write(path, content, true); });
 }
 Result<void> TransactionalFiles::write(const Tid& tid, std::string_view path,
                                        std::string_view content) {
-    return transactions_->call(tid, [&](auto& own) { own.view.write(path, content, false); });
+    return transactions_->change(tid, [&](auto& own) { own.view.write(path, content, false); });
 }
 Result<void> TransactionalFiles::write_at(const Tid& tid, std::string_view path, uint64_t offset,
                                           std::string_view bytes) {
-    return transactions_->call(tid, [&](auto& own) { own.view.write_at(path, offset, bytes); });
+    return transactions_->change(tid, [&](auto& own) { own.view.write_at(path, offset, bytes); });
 }
 Result<void> TransactionalFiles::copy_in(const Tid& tid, const std::filesystem::path& source,
                                          std::string_view path) {
-    return transactions_->call(tid,
-                               [&](auto& own) { own.view.copy_in(open_source(source), path); });
+    return transactions_->change(tid,
+                                 [&](auto& own) { own.view.copy_in(open_source(source), path); });
 }
 Result<void> TransactionalFiles::move_in(const Tid& tid, const std::filesystem::path& source,
                                          std::string_view path) {
-    return transactions_->call(tid, [&](auto& own) { own.view.move_in(source, path); });
+    return transactions_->change(tid, [&](auto& own) { own.view.move_in(source, path); });
 }
 Result<void> TransactionalFiles::copy_metadata(const Tid& tid, const std::filesystem::path& source,
                                                std::string_view path) {
-    return transactions_->call(
+    return transactions_->change(
         tid, [&](auto& own) { own.view.copy_metadata(open_source(source), path); });
 }
 Result<void> TransactionalFiles::make_directory(const Tid& tid, std::string_view path) {
-    return transactions_->call(tid, [&](auto& own) { own.view.make_directory(path); });
+    return transactions_->change(tid, [&](auto& own) { own.view.make_directory(path); });
 }
 Result<void> TransactionalFiles::make_symlink(const Tid& tid, std::string_view target,
                                               std::string_view path) {
-    return transactions_->call(tid, [&](auto& own) { own.view.make_symlink(target, path); });
+    return transactions_->change(tid, [&](auto& own) { own.view.make_symlink(target, path); });
 }
 Result<void> TransactionalFiles::rename(const Tid& tid, std::string_view from,
                                         std::string_view to) {
-    return transactions_->call(tid, [&](auto& own) { own.view.rename(from, to); });
+    return transactions_->change(tid, [&](auto& own) { own.view.rename(from, to); });
 }
 Result<void> TransactionalFiles::remove(const Tid& tid, std::string_view path) {
-    return transactions_->call(tid, [&](auto& own) { own.view.remove(path); });
+    return transactions_->change(tid, [&](auto& own) { own.view.remove(path); });
 }
 Result<void> TransactionalFiles::chmod(const Tid& tid, std::string_view path, uint32_t mode) {
-    return transactions_->call(tid, [&](auto& own) { own.view.chmod(path, mode); });
+    return transactions_->change(tid, [&](auto& own) { own.view.chmod(path, mode); });
 }
 Result<void> TransactionalFiles::defer(const Tid& tid, std::function<void()> action) {
     if (!action) return fail(Errc::invalid_argument, "the deferred action is empty");
-    return transactions_->call(tid, [&](auto& own) { own.actions.push_back(std::move(action)); });
+    return transactions_->change(tid, [&](auto& own) { own.actions.push_back(std::move(action)); });
 }
 Result<void> TransactionalFiles::finish_commits() {
     return transactions_->finish_commits();

@@ -100,9 +100,11 @@ Result<PendingWait> KeyValueStore::erase_async(const Tid& tid, std::string_view 
 
 // --- Reads --------------------------------------------------------------------------------------
 
-// An exclusive read does not wait here. The transaction's commit or its vote waits instead.
-bool KeyValueStore::must_await(Lsn early_commit, LockMode mode) const {
-    return early_commit.value != 0 && mode == LockMode::shared && !rows_->is_durable(early_commit);
+// The owner's exclusive read does not wait here, because the writers of a key would then share no
+// sync. The end of the transaction waits instead.
+bool KeyValueStore::must_await(const Tid& tid, Lsn early_commit, LockMode mode) const {
+    if (early_commit.value == 0 || rows_->is_durable(early_commit)) return false;
+    return mode == LockMode::shared || !node::defer_wait_for(*this, tid, early_commit);
 }
 
 Result<KeyValueStore::Value> KeyValueStore::get(const Tid& tid, std::string_view key,
@@ -128,7 +130,7 @@ Result<KeyValueStore::Value> KeyValueStore::get(const Tid& tid, std::string_view
     Result<void> done = check_sizes(key);
     if (done) done = look_up(tid, key, std::ref(look), mode);
     if (commit::mutant(commit::Mutant::store_get_does_not_wait)) early_commit = {};
-    if (done && must_await(early_commit, mode)) done = force(early_commit);
+    if (done && must_await(tid, early_commit, mode)) done = force(early_commit);
     if (!done) return fail(std::move(done.error()));
     return value;
 }
@@ -157,7 +159,7 @@ Result<void> KeyValueStore::scan_in_steps(const Tid& tid, const KeyRange& keys,
         if (!scan.has_piece())
             if (auto piece = scan.next_piece(); !piece) return fail(std::move(piece.error()));
         if (auto done = scan.read(rows); !done) return done;
-        if (must_await(scan.last_early_commit(), options.mode) &&
+        if (must_await(tid, scan.last_early_commit(), options.mode) &&
             !commit::mutant(commit::Mutant::store_scan_does_not_wait))
             if (auto done = force(scan.last_early_commit()); !done) return done;
         if (!take(rows)) break;
@@ -214,9 +216,9 @@ Result<PendingWait> KeyValueStore::scan_async(const Tid& tid, const KeyRange& ke
     const auto lock = [this, tid, mode, all_at_once](const KeyRange& piece, Next next) {
         return lock_async(tid, all_at_once.value_or(piece), mode, std::move(next));
     };
-    const auto await_commit = [this, mode](Lsn commit,
-                                           Next next) -> std::optional<Result<PendingWait>> {
-        if (!must_await(commit, mode)) return {};
+    const auto await_commit = [this, tid, mode](Lsn commit,
+                                                Next next) -> std::optional<Result<PendingWait>> {
+        if (!must_await(tid, commit, mode)) return {};
         if (commit::mutant(commit::Mutant::store_async_read_does_not_wait)) return {};
         return node::force_async(*this, commit, std::move(next));
     };

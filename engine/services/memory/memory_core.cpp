@@ -162,6 +162,7 @@ void Memory::declare(const Tid& tid, EditState& edit, const void* pointer, size_
     const uint64_t address = regions_->address_of(pointer, bytes);
     if (bytes == 0) return;
     lock(tid, edit, address, bytes, LockMode::exclusive);
+    if (edit.work) edit.work->note_write();
     if (checker_) checker_->declare(tid, address, address + bytes);
     MemoryTransaction& transaction = *edit.transaction;
     if (edit.restore == Restore::from_file && !options_.in_place) {

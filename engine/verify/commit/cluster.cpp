@@ -309,6 +309,7 @@ void Cluster::begin(const Planned& planned) {
     const Tid tid = owner.begin(planned.deadline);
     say(owner, tid, "begins");
     truth_.begin(tid);
+    visibility_.on_begin(tid);
     do_job(owner, tid, planned.job, [this, &owner, &planned, tid] { end(owner, planned, tid); });
 }
 
@@ -405,6 +406,10 @@ void Cluster::hear_alarm(Member& member, const std::string& what) {
                             member.in_this_life([&] { member.operate_where_nobody_knows(); }));
     }
     const std::string subject = what.substr(0, what.find(':'));
+    if (says("has not applied it by its deadline")) {
+        take("gives up waiting for an apply");
+        return visibility_.on_given_up(subject);
+    }
     if (says("reports a heuristic mismatch")) {
         const size_t from = what.find("node ") + 5;
         const NodeId reporter = parse_node(what.substr(from, what.find(' ', from) - from)).value();
@@ -455,8 +460,25 @@ void Cluster::finish(Member& member, const Tid& tid, const End& end) {
         votes_of_readers_.contains({member.id(), tid}))
         take("readers commit without a record");
     if (end.outcome == Outcome::committed) truth_.report_commit(tid);
+    if (end.outcome == Outcome::committed) check_visible(member, tid);
     if (end.outcome == Outcome::committed) hear(member, tid, Ending::committed);
     if (end.outcome == Outcome::aborted) hear(member, tid, Ending::aborted);
+}
+
+// An owner that has lost its coordinator may learn the outcome from the register, which waits for
+// no node.
+void Cluster::check_visible(const Member& owner, const Tid& tid) {
+    if (!scenario_.services.has_lock_free_readers || scenario_.faults.operate > 0 ||
+        (scenario_.registers && !visibility_.is_due(tid, owner.id())))
+        return;
+    for (const auto& member : members_) {
+        if (!member->has_log() || !member->is_up() || !visibility_.is_due(tid, member->id()))
+            continue;
+        if (member->ledger().has_open_items(tid))
+            return fail(*member, tid, "has not applied a commit that has returned");
+        if (member.get() != &owner && member->ledger().kept().contains(tid))
+            take("a commit that has returned is visible at another node");
+    }
 }
 
 void Cluster::hear(Member& member, const Tid& tid, Ending how) {

@@ -15,6 +15,7 @@
 #include "verify/commit/network.hpp"
 #include "verify/commit/scenario.hpp"
 #include "verify/commit/truth.hpp"
+#include "verify/commit/visibility.hpp"
 #include "verify/commit/workload.hpp"
 #include "verify/commit/world.hpp"
 
@@ -96,6 +97,7 @@ class Cluster {
     void send(Member& from, NodeId name, const commit::Message& message, uint64_t key);
     void hear(Member& member, const Tid& tid, Ending how);
     void hear_alarm(Member& member, const std::string& what);
+    void check_visible(const Member& owner, const Tid& tid);
     void operated(Member& member, const Tid& tid, Outcome outcome);
     void finish(Member& member, const Tid& tid, const End& end);
     void take_over(Member& owner, const Tid& tid);
@@ -120,6 +122,7 @@ class Cluster {
     Faults faults_;
     double votes_abort_;
     Truth truth_;
+    Visibility visibility_;
     const std::unique_ptr<Network> network_;    // It outlives the members.
     const std::unique_ptr<Workload> workload_;  // So does this, which may be null.
     std::vector<std::unique_ptr<Member>> members_;

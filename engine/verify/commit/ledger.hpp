@@ -25,6 +25,7 @@ class Ledger final : public Service {
         bool declares_locks = false;
         bool unlocks_early = false;
         size_t record_bytes = 4;  // of an item, at least
+        bool has_lock_free_readers = false;
     };
     Ledger(Keeps keeps, Surroundings around)
         : Service("ledger", ServiceClass::two_phase, keeps),
@@ -39,12 +40,14 @@ class Ledger final : public Service {
     Result<void> write_checkpoint();
 
     const ItemsByTid& kept() const { return kept_; }
+    bool has_open_items(const Tid& tid) const { return open_.contains(tid); }
     bool is_at_rest() const { return open_.empty() && read_.empty(); }
 
   protected:
     Result<void> recover(Replay& replay) override;
     std::optional<Vote> vote(const Question& question) override;
     void end(const Tid& tid, Ending how) override;
+    bool has_lock_free_readers() const noexcept override { return around_.has_lock_free_readers; }
 
   private:
     bool is_written_by_others(const Tid& tid, List list) const;

@@ -54,6 +54,7 @@ Result<std::unique_ptr<node::Manager>> Member::open() {
 }
 
 void Member::die() {
+    cluster_.visibility_.on_crash();
     if (has_log())
         disk_->lose_power(cluster_.world().random());
     else
@@ -202,7 +203,8 @@ Ledger::Surroundings Member::surroundings_of_ledger() {
                 },
             .declares_locks = cluster_.scenario().services.declares_locks,
             .unlocks_early = cluster_.scenario().services.unlock_early,
-            .record_bytes = cluster_.scenario().services.record_bytes};
+            .record_bytes = cluster_.scenario().services.record_bytes,
+            .has_lock_free_readers = cluster_.scenario().services.has_lock_free_readers};
 }
 
 // --- other nodes --------------------------------------------------------------------------------
@@ -222,6 +224,7 @@ void Member::notice_loss(NodeId id) {
     const auto found = peers_.extract(id);
     if (!found) return;
     cluster_.say(*this, {}, "loses its session with " + text_of(found.mapped()));
+    cluster_.visibility_.on_lost(id);
     manager_->remote().peer_lost(found.mapped());
     lose_calls(found.mapped());
 }

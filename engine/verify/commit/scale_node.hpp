@@ -48,6 +48,7 @@ class ScaleNode final : private commit::Effects {
     void admitted(const commit::CallTag&) override {}
     void refused(const Tid& tid, commit::Refusal why) override;
     void handed_over(const Tid&) override {}
+    void visible(const Tid&) override {}
     std::optional<Lsn> append(const commit::Record&) override { return log_.append(); }
     void force(Lsn lsn) override;
     void send(NodeId to, commit::Message message, Lsn after) override;

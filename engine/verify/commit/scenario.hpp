@@ -78,7 +78,8 @@ struct Services {
     size_t segments = Disk::kSegmentsMax;
     // A reader votes `only_locks`. Otherwise it votes `read_only`, and unlocks in Node::on_end.
     bool declares_locks = false;
-    double listens = 0;  // A one-phase participant joins such a reader.
+    double listens = 0;                  // A one-phase participant joins such a reader.
+    bool has_lock_free_readers = false;  // A commit that has returned must be in each ledger.
 };
 
 struct Scenario {

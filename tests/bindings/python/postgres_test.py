@@ -1,4 +1,5 @@
 """A PostgreSQL server of the test's own, as a participant of Python nodes."""
+import contextlib
 import os
 import pathlib
 import shutil
@@ -74,6 +75,40 @@ def test_calls_in_flight_take_turns_on_the_database(connection, pool):
         with client.begin() as batch:
             calls = [client.start_call(batch.tid, address, "increment") for _ in range(10)]
             assert sorted(int(call.wait()) for call in calls) == list(range(10))
+
+
+@pytest.mark.parametrize("statement, can_commit", [
+    ("SELECT n FROM {table} WHERE n = 7", True),
+    ("UPDATE {table} SET n = 8 WHERE n = 7", True),
+    ("UPDATE {table} SET n = 8", False),
+    ("WITH added AS (INSERT INTO {table} VALUES (8) RETURNING n) SELECT n FROM added", False)])
+def test_a_handlers_error_dooms_only_after_a_write(connection, pool, statement, can_commit):
+    def refuse(request):
+        database.execute(request.tid, "SET LOCAL work_mem = '8MB'")
+        database.execute(request.tid, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+        database.execute(request.tid, statement.format(table=table))
+        return cnb.NotFound("no such account")
+
+    def add(request):
+        database.execute(request.tid, f"INSERT INTO {table} VALUES (1)")
+
+    table = f"accounts_{abs(hash(statement))}"
+    database, address = cnb.Postgres(table, connection), "ipc://refusing"
+    with (cnb.RpcNode(pool, [database], plain_text=True) as server,
+          cnb.RpcNode(None, peers=address, plain_text=True) as client):
+        server.run_transaction(
+            lambda tid: database.execute(tid, f"CREATE TABLE {table} AS SELECT 0 AS n"))
+        server.handle("refuse", refuse)
+        server.handle("add", add)
+        server.serve(address)
+        client.wait_for(address, 60)
+        with contextlib.suppress(cnb.Aborted), client.begin() as transaction:
+            with pytest.raises(cnb.NotFound):
+                client.call(transaction, address, "refuse")
+            client.call(transaction, address, "add")
+        # PostgreSQL's readers take no locks, so this also shows that the commit has been applied.
+        rows = server.run_transaction(lambda tid: database.execute(tid, f"SELECT n FROM {table}"))
+        assert sorted(rows.values) == ([("0",), ("1",)] if can_commit else [("0",)])
 
 
 def test_a_refused_connection_leaves_the_pool_free(connection, pool):

@@ -81,8 +81,8 @@ class LinkEnd final : private Session::Hearer, private ipc::GrpcHost {
     Result<std::optional<Outgoing>> begin_call(const std::string& /*address*/) override {
         return std::nullopt;
     }
-    void end_call(const ipc::TaggedCall& /*call*/,
-                  std::optional<std::string_view> /*reply*/) override {}
+    void end_call(const ipc::TaggedCall& /*call*/, std::optional<std::string_view> /*reply*/,
+                  bool /*has_failed*/) override {}
     Result<ipc::TaggedCall> read_tag(std::string_view /*tag*/,
                                      const ipc::Identity& /*other*/) override {
         return unused();
@@ -95,10 +95,14 @@ class LinkEnd final : private Session::Hearer, private ipc::GrpcHost {
     Result<std::shared_ptr<Work>> enter_standing(const ipc::TaggedCall& /*call*/) override {
         return unused();
     }
+    bool check_writes(const Tid& /*tid*/, const HandlerTurns::Handler* /*handler*/,
+                      bool /*has_failed*/) override {
+        return false;
+    }
     void leave(const commit::CallTag& /*call*/, const std::string& /*method*/,
                node::Services /*called*/) override {}
-    std::optional<std::string> encode_reply(const Tid& /*tid*/,
-                                            const commit::ReplyTag& /*reply*/) override {
+    std::optional<std::string> encode_reply(const Tid& /*tid*/, const commit::ReplyTag& /*reply*/,
+                                            bool /*has_written*/) override {
         return {};
     }
     Result<std::string> obey(const std::string& /*caller*/, const ipc::Identity& /*other*/,

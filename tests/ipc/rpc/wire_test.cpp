@@ -36,7 +36,8 @@ commit::Report set(v1::Report* out, unsigned flags) {
                           kCause,
                           {{kOne, {}}},
                           {{kThree, {}}},
-                          (flags & 2) != 0};
+                          (flags & 2) != 0,
+                          (flags & 4) != 0};
     set(out->mutable_node(), kTwo);
     out->set_serial(5);
     out->set_vote(static_cast<uint32_t>(Vote::abort));
@@ -44,6 +45,7 @@ commit::Report set(v1::Report* out, unsigned flags) {
     out->set_anew(report.anew);
     out->set_told(report.told);
     out->set_only_locks(report.only_locks);
+    out->set_has_lock_free_readers(report.has_lock_free_readers);
     set(out->mutable_cause());
     const auto set_edge = [](v1::Edge* edge, commit::Edge& plain, uint32_t end) {
         set(edge->mutable_node(), plain.node);
@@ -83,7 +85,9 @@ TEST(Wire, MessagesHaveTheBytesOfTheGeneratedCode) {
 
     set(out.mutable_commit()->mutable_tid());
     set(out.mutable_commit()->mutable_coordinator(), kTwo);
-    expect_same(commit::Commit{kTid, kTwo, {set(out.mutable_commit()->add_reports(), 4)}}, out);
+    out.mutable_commit()->set_early_return(true);
+    expect_same(commit::Commit{kTid, kTwo, {set(out.mutable_commit()->add_reports(), 4)}, true},
+                out);
 
     v1::Ended& ended = *out.mutable_ended();
     set(ended.mutable_tid());
@@ -91,6 +95,16 @@ TEST(Wire, MessagesHaveTheBytesOfTheGeneratedCode) {
     set(ended.mutable_cause());
     set(ended.mutable_voter(), kTwo);
     expect_same(commit::Ended{kTid, Outcome::aborted, kCause, kTwo}, out);
+
+    // Release 0.6.0 would close the session at a reason that it does not know.
+    ended.mutable_cause()->set_reason(static_cast<uint32_t>(Reason::refused));
+    ended.mutable_cause()->set_is_failed_call(true);
+    ended.set_wants_applied(true);
+    const Cause failed_call{Reason::call_failed, kCause.node, kCause.service};
+    expect_same(commit::Ended{kTid, Outcome::aborted, failed_call, kTwo, true}, out);
+
+    set(out.mutable_applied()->mutable_tid());
+    expect_same(commit::Applied{kTid}, out);
 
     set(out.mutable_acknowledged()->mutable_tid());
     out.mutable_acknowledged()->set_is_mismatch(true);
@@ -156,6 +170,7 @@ TEST(Wire, TagsHaveTheBytesOfTheGeneratedCode) {
         set(reply.mutable_doom());
         reply.set_needs_relay(flags == 2);
         reply.set_keeps_turns(flags == 4);
+        reply.set_wrote_nothing(flags == 2);
         const commit::ReplyTag tag{flags == 1, kCause, {set(reply.add_reports(), 0)}, flags == 2};
         v1::Address& address = *reply.add_addresses();
         address.set_node(3);
@@ -163,12 +178,12 @@ TEST(Wire, TagsHaveTheBytesOfTheGeneratedCode) {
         address.add_via(2);
         written.clear();
         again.clear();
-        encode(tag, {{{3}, {"tcp://a:1", {{2}}}}}, flags == 4, written);
+        encode(tag, {{{3}, {"tcp://a:1", {{2}}}}}, flags == 4, flags == 2, written);
         v1::Reply parsed;  // It packs the list that the codec leaves unpacked.
         ASSERT_TRUE(parsed.ParseFromString(std::string(written.view())));
         EXPECT_EQ(parsed.SerializeAsString(), reply.SerializeAsString());
         const TaggedReply read = decode_reply(reply.SerializeAsString()).value();
-        encode(read.tag, read.addresses, read.keeps_turns, again);
+        encode(read.tag, read.addresses, read.keeps_turns, read.wrote_nothing, again);
         EXPECT_EQ(again.view(), written.view());
     }
 }

@@ -3,6 +3,7 @@
 
 #include <thread>
 
+#include "cinnabar/retry.hpp"
 #include "store_fixture.hpp"
 
 namespace {
@@ -117,6 +118,52 @@ TEST_P(EarlyRelease, ACommitWithoutAWriteWaitsForWhatItHasRead) {
     EXPECT_FALSE(committed.is_ready(kMoment));
     resume();
     must(committed.get());
+}
+
+TEST_P(EarlyRelease, AnAbortWaitsForWhatItHasReadAndReleasesItsLocksFirst) {
+    begin_commit();
+    Transaction unrelated = node_->begin(), dependent = node_->begin();
+    must(store_->get(unrelated.tid(), "quiet", LockMode::exclusive));
+    unrelated.abort();
+    EXPECT_EQ(must(store_->scan(dependent.tid(), {"a", "h"}, {.mode = LockMode::exclusive})),
+              Rows{});
+    auto aborted = std::async(std::launch::async, [&] { dependent.abort(); });
+    begin_commit();
+    EXPECT_EQ(aborted.wait_for(kMoment), std::future_status::timeout);
+    resume();
+}
+
+TEST_P(EarlyRelease, ABodysOwnErrorWaitsAndGivesWayToAFailedSync) {
+    begin_commit();
+    const auto refuse = [this](const Tid& tid) -> Result<void> {
+        EXPECT_EQ(must(store_->get(tid, "hot", LockMode::exclusive)), "1");
+        return fail(Errc::already_exists, "it has been counted");
+    };
+    Later<void> of_async_body;
+    must(run_transaction_async(
+        *node_, [&](const Tid& tid, const auto& finish) { finish(refuse(tid)); },
+        of_async_body.done()));
+    auto of_body = std::async(std::launch::async, [&] { return run_transaction(*node_, refuse); });
+    EXPECT_FALSE(of_async_body.is_ready(kMoment));
+    EXPECT_EQ(of_body.wait_for(kMoment), std::future_status::timeout);
+    is_disk_failing = true;
+    resume();
+    EXPECT_EQ(code_of(of_async_body.get()), Errc::io);
+    EXPECT_EQ(code_of(of_body.get()), Errc::io);
+    node_.reset();
+    alarms_.clear();
+}
+
+TEST_P(EarlyRelease, ACommitThatFailsWaitsEvenAfterTheLocksHaveGone) {
+    begin_commit();
+    Transaction expired = node_->begin(milliseconds(500));
+    const Result<Value> read = store_->get(expired.tid(), "hot", LockMode::exclusive);
+    begin_commit();  // It gets the lock at that deadline.
+    Later<void> refused;
+    must(expired.commit_async(refused.done()));
+    EXPECT_TRUE(!read || !refused.is_ready(kMoment));
+    resume();
+    EXPECT_EQ(code_of(refused.get()), Errc::aborted);
 }
 
 TEST_P(EarlyRelease, NothingDependsOnACommitWhoseSyncHasFailed) {

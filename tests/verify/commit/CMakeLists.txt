@@ -5,7 +5,7 @@ target_include_directories(store_simulation PRIVATE ${cinnabar_SOURCE_DIR}/engin
 target_link_libraries(store_simulation PRIVATE cinnabar::cluster cinnabar::services cinnabar_flags)
 
 cinnabar_test(cluster SOURCES reader_simulation_test.cpp scale_test.cpp simulation_test.cpp
-                              store_simulation_test.cpp
+                              store_simulation_test.cpp visibility_simulation_test.cpp
               LIBRARIES store_simulation cluster services TIMEOUT 1200)
 if(NOT CINNABAR_SANITIZE)
     # KeyValueStore and what it builds on, compiled again with its mutants.
@@ -20,7 +20,8 @@ if(NOT CINNABAR_SANITIZE)
 
     cinnabar_test(cluster_mutants SOURCES mutant_test.cpp reader_mutant_test.cpp
                                           short_mutant_test.cpp
-                                          store_mutant_test.cpp ../../commit/cluster.cpp
+                                          store_mutant_test.cpp visibility_mutant_test.cpp
+                                          ../../commit/cluster.cpp
                   LIBRARIES commit_mutants store_mutants store_simulation cluster TIMEOUT 300
                   FULL */written_off_and_lied_to Mutant.NamedEarly)
 endif()

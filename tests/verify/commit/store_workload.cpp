@@ -43,6 +43,8 @@ std::vector<std::string> early_release_paths() {
                                       "an early commit is lost",
                                       "an early commit survives without its owner's knowledge",
                                       "an exclusive read sees an early commit",
+                                      "a handler's exclusive read waits for an early commit",
+                                      "an abort follows a read of an early commit",
                                       "a shared read fails with the sync",
                                       "a local vote waits for an early commit",
                                       "a remote vote waits for an early commit",
@@ -89,6 +91,7 @@ struct StoreWorkload::Incarnation {
     struct Part {
         std::map<std::string, bool> written;  // It says for each key whether it was erased.
         Lsn seen;                             // The last early commit under its exclusive locks.
+        Lsn read;                             // The last one that it has read there.
         bool is_running = false, is_vote_waiting = false;
     };
 
@@ -129,6 +132,7 @@ struct StoreWorkload::Script {
     std::function<void()> done;
     size_t next = 0;
     std::optional<Incarnation::Change> awaited = {};  // The current read must wait for this.
+    Lsn read_exclusively = {};                        // The current read sees this early commit.
 };
 
 StoreWorkload::StoreWorkload(Cluster& cluster)
@@ -244,6 +248,7 @@ void StoreWorkload::go_on(const Running& script, bool has_succeeded) {
     }
     const Step& step = script->steps[script->next++];
     script->awaited.reset();
+    script->read_exclusively = {};
     if (step.call == Call::write) return write(script, step);
     if (!step.locks_first) return read(script, step);
     const auto on_locked = [this, script, &step](const Result<void>& locked) {
@@ -295,6 +300,7 @@ void StoreWorkload::read(const Running& script, const Step& step) {
         if (script->awaited && is_durable(member, script->awaited->commit))
             cluster_.take(std::string("a shared ") + kReadNames.at(static_cast<size_t>(step.call)) +
                           " waits for an early " + (script->awaited->is_erase ? "erase" : "put"));
+        check_exclusive_read(*script);
         cluster_.say(member, script->tid, "reads from key " + step.keys.begin + " on");
         StoreHistory::Read read = begun;
         read.rows = std::move(*rows);
@@ -315,7 +321,22 @@ void StoreWorkload::read(const Running& script, const Step& step) {
         go_on(script, false);
 }
 
-// The transaction has the step's lock. This serves only the counts of paths.
+// A handler's reply waits for nothing, so its read must. An owner's end is checked later.
+void StoreWorkload::check_exclusive_read(const Script& script) {
+    Member& member = script.site.member;
+    const node::Branch* const branch = branch_of(member, script.tid);
+    if (script.read_exclusively.value == 0) return;
+    if (branch != nullptr && branch->has_owner) {
+        Lsn& read = script.site.now->parts[script.tid].read;
+        read = std::max(read, script.read_exclusively);
+    } else if (is_durable(member, script.read_exclusively)) {
+        cluster_.take("a handler's exclusive read waits for an early commit");
+    } else {
+        cluster_.fail(member, script.tid, "gives a handler a commit that can still be lost");
+    }
+}
+
+// The transaction has the step's lock. This notes which early commits the step meets.
 void StoreWorkload::note_dependency(const Running& script, const Step& step) {
     Incarnation& now = *script->site.now;
     Incarnation::Part& part = now.parts[script->tid];
@@ -331,6 +352,7 @@ void StoreWorkload::note_dependency(const Running& script, const Step& step) {
             script->awaited = change;
         } else {
             cluster_.take("an exclusive read sees an early commit");
+            script->read_exclusively = std::max(script->read_exclusively, change.commit);
             now.witness.enlist(script->tid);
         }
     }
@@ -391,6 +413,12 @@ void StoreWorkload::on_outcome(Member& owner, const Tid& tid, Outcome outcome) {
     const Incarnation::Part& part = site.now->parts[tid];
     if (outcome == Outcome::aborted && part.is_vote_waiting)
         cluster_.take("a waiting vote is aborted");
+    if (outcome == Outcome::aborted && part.read.value != 0 && !owner.has_failed_sync()) {
+        cluster_.take("an abort follows a read of an early commit");
+        if (!is_durable(owner, part.read))
+            cluster_.fail(owner, tid,
+                          "reports an abort that has read a commit which can still be lost");
+    }
     if (outcome != Outcome::committed) return;
     site.unreported.erase(tid);
     if (part.written.empty()) return;

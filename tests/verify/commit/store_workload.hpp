@@ -47,6 +47,7 @@ class StoreWorkload final : public Workload {
     void go_on(const Running& script, bool has_succeeded);
     void write(const Running& script, const Step& step);
     void read(const Running& script, const Step& step);
+    void check_exclusive_read(const Script& script);
     void note_dependency(const Running& script, const Step& step);
 
     bool note_early_end(Site& site, const Tid& tid);
