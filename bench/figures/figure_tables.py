@@ -195,6 +195,13 @@ def early_votes(runs: Runs) -> Table:
                           ("on its reply", "early_vote_"))]
 
 
+def visible_commits(runs: Runs) -> Table:
+    return [["over TCP: medium", "clients", "time against an early return"]] + [
+        [row["medium"], str(row["clients"]) + " in one loop" * row["event_loops"],
+         times(row["visible_ratio_to_early_return"]["median"])]
+        for row in runs.links["transfers"] if "visible_us" in row]
+
+
 def python_nodes(runs: Runs) -> Table:
     report = runs.python_nodes
     return [["Python over TCP", "rate against C++ over gRPC"],
@@ -383,6 +390,7 @@ def bindings(runs: Runs) -> Table:
 TABLES: dict[str, Callable[[Runs], Table]] = {
     table.__name__: table for table in (machine, force, batch, recovery, device, disk,
                                         group_commit, in_flight, local, threads, processes, calls,
-                                        load, etcd, links, transfers, early_votes, python_nodes,
-                                        python_loops, smallbank, store, memory, features, backup,
-                                        rocksdb_plugin, raft_engines, raft_store, bindings)}
+                                        load, etcd, links, transfers, early_votes, visible_commits,
+                                        python_nodes, python_loops, smallbank, store, memory,
+                                        features, backup, rocksdb_plugin, raft_engines, raft_store,
+                                        bindings)}

@@ -22,7 +22,8 @@ struct Shape {
     bool has_tls = false;
     bool has_event_loops = false;  // Each end has one, in place of a thread for each client.
     uint64_t pool_bytes = CreateOptions().pool_bytes;
-    bool votes_early = false;  // The server names its handler in `early_votes`.
+    bool votes_early = false;            // The server names its handler in `early_votes`.
+    bool has_lock_free_readers = false;  // The commit waits until the server has applied it.
 };
 
 struct Counts {

@@ -19,7 +19,8 @@ constexpr size_t kKeyBytes = 8;
 
 class Values final : public LoggedState {
   public:
-    Values() : LoggedState("values") {}
+    explicit Values(bool is_read_without_locks)
+        : LoggedState("values"), is_read_without_locks_(is_read_without_locks) {}
     // The key is the start of the value.
     Result<void> put(const Tid& tid, std::string_view value) {
         Fields record;
@@ -40,7 +41,9 @@ class Values final : public LoggedState {
     void save(const Emit& emit) const override {
         for (const auto& [key, value] : values_) emit({value});
     }
+    bool has_lock_free_readers() const noexcept override { return is_read_without_locks_; }
 
+    const bool is_read_without_locks_;
     std::unordered_map<std::string, std::string> values_;
 };
 
@@ -163,7 +166,7 @@ class Nodes final : public Contender {
 
     const Shape shape_;
     const Counter counter_;
-    Values values_;
+    Values values_{shape_.has_lock_free_readers};
     asio::io_context loop_{1};
     std::unique_ptr<RpcNode> rpc_;
     uint32_t first_key_ = 0;

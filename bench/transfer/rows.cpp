@@ -24,6 +24,10 @@ bool compares_early_votes(const Shape& shape) {
     return shape.is_on_disk && shape.clients == 1;
 }
 
+bool compares_visible_commits(const Shape& shape) {
+    return shape.link == Link::tcp && !shape.has_tls;
+}
+
 // It runs long enough for checkpoints to have their share.
 Json counts_of(const Entry& nodes, const Shape& shape) {
     const uint32_t transfers = 8 * nodes.transfers;
@@ -47,10 +51,11 @@ std::vector<Entry> make_entries(const Shape& shape, const bench::Scratch& scratc
         std::filesystem::create_directory(scratch / name);
         return scratch / name;
     };
-    Shape plain_text = shape, over_grpc = shape, voting_early = shape;
+    Shape plain_text = shape, over_grpc = shape, voting_early = shape, visible = shape;
     plain_text.has_tls = false;
     over_grpc.link = Link::grpc;
     voting_early.votes_early = true;
+    visible.has_lock_free_readers = true;
     std::vector<Entry> entries;
     entries.push_back({"floor", make_floor(shape, own("floor")), transfers});
     entries.push_back({"nodes", make_nodes(shape, own("nodes"), method.counter), transfers});
@@ -58,6 +63,8 @@ std::vector<Entry> make_entries(const Shape& shape, const bench::Scratch& scratc
         entries.push_back({"plain", make_nodes(plain_text, own("plain")), transfers});
     if (compares_early_votes(shape))
         entries.push_back({"early", make_nodes(voting_early, own("early")), transfers});
+    if (compares_visible_commits(shape))
+        entries.push_back({"visible", make_nodes(visible, own("visible")), transfers});
     if (method.with_grpc)
         entries.push_back({"grpc", make_nodes(over_grpc, own("grpc")),
                            transfers_of_client(shape, divisor * kGrpcDivisor)});
@@ -91,6 +98,9 @@ Json measure_here(bench::Run& run, const Shape& shape, const bench::Scratch& scr
     if (compares_early_votes(shape))
         row.update({{"early_vote_us", bench::quartiles(us.of("early"))},
                     {"early_vote_ratio_to_floor", us.ratio("early", "floor")}});
+    if (compares_visible_commits(shape))
+        row.update({{"visible_us", bench::quartiles(us.of("visible"))},
+                    {"visible_ratio_to_early_return", us.ratio("visible", "nodes")}});
     if (method.with_grpc)
         row.update({{"grpc_us", bench::quartiles(us.of("grpc"))},
                     {"ratio_to_grpc", us.ratio("grpc", "nodes")}});
