@@ -212,7 +212,9 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
             if (!closed && done) done = std::move(closed);
             core->close();
         }
-        return done;
+        if (!done || streams_.empty()) return done;
+        record_ends();
+        return medium_.persist_stream_lines();
     }
 
     // A round of the forcer. None may be running when the engine closes.
@@ -252,6 +254,8 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
         for (size_t i = 0; i < scan.streams.size(); ++i) {
             const ResolvedStream& stream = scan.streams[i];
             const bool left_out = M::mutant(Mutant::first_stream_recovered) && i > 0;
+            if (M::mutant(Mutant::recorded_before_accepted))
+                DurableLsnSlot<W>(medium_, stream.number()).raise(stream.end);
             if (!left_out)
                 if (auto done = recovery.apply(stream, report.streams[i]); !done) return done;
             adopt(stream);
@@ -266,7 +270,13 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
             if (auto done = options_.prepare_catalogue(catalogue); !done) return done;
         for (const auto& [name, core] : streams_)
             core->parts().frames().pages().prepare_after({core->published(), core->published()});
+        if (!M::mutant(Mutant::recovered_end_not_recorded)) record_ends();
         return fill_spares();
+    }
+
+    void record_ends() {
+        for (const auto& [name, core] : streams_)
+            core->parts().frames().durable_slot().raise(core->durable());
     }
 
     // A copy from this run that was written back in place differs only in the newest records.

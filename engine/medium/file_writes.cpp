@@ -66,6 +66,13 @@ class FrameBytes {
     std::span<const Bytes> parts_;
 };
 
+// One instruction stores both words. A check of the open log may read them meanwhile, and their
+// checksum tells it so.
+using WordPair [[gnu::vector_size(16)]] = uint64_t;
+[[gnu::no_sanitize("thread"), gnu::noinline]] void store_at_once(uint64_t* words, WordPair pair) {
+    *reinterpret_cast<volatile WordPair*>(words) = pair;
+}
+
 }  // namespace
 
 std::span<std::byte> staging_of_this_thread() {
@@ -194,6 +201,15 @@ void FileWrites::store_word(uint64_t& word, uint64_t value, std::chrono::microse
     if (try_store(target, store, proof_lasts)) return;
     if (!accepts_calls(target)) return store_without_call(target, store);
     write(target, 0, std::as_bytes(std::span(&value, 1)));
+}
+
+void FileWrites::store_pair(uint64_t* words, uint64_t first, uint64_t second) {
+    const WordPair pair = {first, second};
+    const Target target = target_of(reinterpret_cast<std::byte*>(words), sizeof pair);
+    const auto store = [&] { store_at_once(words, pair); };
+    if (try_store(target, store, os::WritablePages::kProofLastsAfterSync)) return;
+    if (!accepts_calls(target)) return store_without_call(target, store);
+    write(target, 0, {reinterpret_cast<const std::byte*>(&pair), sizeof pair});
 }
 
 void FileWrites::raise_word(uint64_t& word, uint64_t value) {

@@ -39,6 +39,7 @@ class FileWrites {
     void store_word(uint64_t& word, uint64_t value) {
         store_word(word, value, os::WritablePages::kProofLasts);
     }
+    void store_pair(uint64_t* words, uint64_t first, uint64_t second);
     void copy(std::byte* to, Bytes from);
     void zero(std::byte* to, size_t length);
     Result<void> sync(Bytes mapped);

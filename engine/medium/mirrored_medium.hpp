@@ -45,6 +45,11 @@ class Mirrored {
         medium_.store8(site, word, value);
     }
 
+    void store_pair(Site site, uint64_t* words, uint64_t first, uint64_t second) {
+        medium_.store_pair(site, in_mirror(words), first, second);
+        medium_.store_pair(site, words, first, second);
+    }
+
     void copy(Site site, std::byte* to, const std::byte* from, size_t length) {
         medium_.copy(site, in_mirror(to), from, length);
         medium_.copy(site, to, from, length);

@@ -29,6 +29,10 @@ class Modelled {
 
     void store8(Site site, uint64_t* word, uint64_t value) { medium_.store8(site, word, value); }
 
+    void store_pair(Site site, uint64_t* words, uint64_t first, uint64_t second) {
+        medium_.store_pair(site, words, first, second);
+    }
+
     void copy(Site site, std::byte* to, const std::byte* from, size_t length) {
         medium_.copy(site, to, from, length);
     }

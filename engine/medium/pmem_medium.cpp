@@ -8,6 +8,10 @@ void PmemMedium::store_in_file(uint64_t& word, uint64_t value) {
     files_->store_word(word, value);
 }
 
+void PmemMedium::store_pair_in_file(uint64_t* words, uint64_t first, uint64_t second) {
+    files_->store_pair(words, first, second);
+}
+
 void PmemMedium::copy_to_file(std::byte* to, Bytes from) {
     files_->copy(to, from);
 }

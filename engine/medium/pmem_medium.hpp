@@ -41,6 +41,12 @@ class PmemMedium {
         std::atomic_ref<uint64_t>(*word).store(value, std::memory_order_release);
     }
 
+    void store_pair(Site site, uint64_t* words, uint64_t first, uint64_t second) {
+        if (files_ != nullptr) return store_pair_in_file(words, first, second);
+        store8(site, words, first);
+        store8(site, words + 1, second);
+    }
+
     void copy(Site, std::byte* to, const std::byte* from, size_t length) {
         if (length == 0) return;
         if (files_ != nullptr) return copy_to_file(to, {from, length});
@@ -97,6 +103,7 @@ class PmemMedium {
 
   private:
     void store_in_file(uint64_t& word, uint64_t value);
+    void store_pair_in_file(uint64_t* words, uint64_t first, uint64_t second);
     void copy_to_file(std::byte* to, Bytes from);
     void zero_in_file(std::byte* to, size_t length);
     void store_in_pages(std::byte* to, const FrameWords& header, std::span<const Bytes> parts,

@@ -41,6 +41,10 @@ concept Medium = requires(M& medium, const M& view, Site site, uint64_t* word, s
     // One aligned 8-byte cached store; stores of one line survive in the order they were made.
     { medium.store8(site, word, uint64_t{}) } -> std::same_as<void>;
 
+    // Two such stores to an aligned pair of words, for a note that a sync has just succeeded. On a
+    // disk, a kill does not separate them.
+    { medium.store_pair(site, word, uint64_t{}, uint64_t{}) } -> std::same_as<void>;
+
     // Cached stores in no stated order.
     { medium.copy(site, to, from, length) } -> std::same_as<void>;
     { medium.zero(site, to, length) } -> std::same_as<void>;

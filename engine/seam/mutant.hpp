@@ -30,6 +30,11 @@ namespace cinnabar {
     X(batch_published_early) /* after its first frame is stored */                     \
     X(failure_forgotten)     /* a failed msync leaves the pool usable */               \
     X(failure_flagged_late)  /* once others may ask again */                           \
+    /* the durable LSN in the catalogue */                                             \
+    X(recorded_before_sync)                                                            \
+    X(recorded_after_acknowledgement)                                                  \
+    X(recorded_before_accepted) /* by recovery */                                      \
+    X(recovered_end_not_recorded)                                                      \
     /* runs and truncation */                                                          \
     X(torn_run_accepted)                                                               \
     X(batch_without_run)                                                               \

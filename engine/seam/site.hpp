@@ -20,6 +20,10 @@ namespace cinnabar {
     X(page_sync)                                                                       \
     X(carried_frame_store)                                                             \
     X(close_store) /* the testifying frame of a clean close */                         \
+    /* the durable LSN in a stream's line of the catalogue */                          \
+    X(durable_lsn_store)                                                               \
+    X(durable_lsn_flush)                                                               \
+    X(durable_lsn_fence)                                                               \
     /* a new segment */                                                                \
     X(ceiling_store)                                                                   \
     X(ceiling_flush)                                                                   \

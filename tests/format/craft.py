@@ -163,6 +163,11 @@ def stream_line(pool, stream, durable, truncating):
              + slot(pool, ~stream.number & 0xFFFFFFFF, truncating))]
 
 
+def no_recorded_end(stream):
+    """The stream's line did not reach the medium, as after a power failure."""
+    return [(stream.row.line_at, bytes(16))]
+
+
 def feature_bit(pool, mask):
     head = pool.data[pool.catalogue:pool.catalogue + 508]
     head = head[:24] + u64(pool.superblock.incompatible_features | mask) + head[32:]

@@ -132,7 +132,7 @@ class Runs(FeatureTest):
             frames = [one for one in self.frames(RUN, PIECE, RECORD) if one.lsn >= run.lsn]
             for frame in sample(frames[:-1]) + frames[-1:]:
                 with self.subTest(lengths=lengths, lsn=frame.lsn):
-                    self.patch(craft.torn(frame))
+                    self.patch(craft.torn(frame) + craft.no_recorded_end(self.stream))
                     before = self.written_below(run.lsn)
                     stream = self.expect_sound(before)
                     verdict = "unwritten" if frame == run else "torn"
@@ -142,7 +142,8 @@ class Runs(FeatureTest):
 
     def test_a_run_that_lacks_its_last_segment_is_torn(self):
         self.make(scenarios.last_run, 3500)
-        self.patch([(self.stream.kept[-1].at + FRAMES_AT, bytes(self.pool.span))])
+        self.patch([(self.stream.kept[-1].at + FRAMES_AT, bytes(self.pool.span))]
+                   + craft.no_recorded_end(self.stream))
         before = self.written_below(craft.last_run(self.stream).lsn)
         self.assertEqual(self.expect_sound(before)["end_verdict"], "torn")
         self.expect_sound(before, self.copied("copy"))
@@ -151,7 +152,8 @@ class Runs(FeatureTest):
     def test_a_mark_within_a_run_makes_all_of_it_durable(self):
         self.make(scenarios.last_run, 10, 20, 30)
         run, last = craft.last_run(self.stream), self.frames(RECORD)[-1]
-        self.patch(craft.torn(last) + craft.low_water(self.pool, run.lsn + LINE))
+        self.patch(craft.torn(last) + craft.low_water(self.pool, run.lsn + LINE)
+                   + craft.no_recorded_end(self.stream))
         stream, verdicts = self.both()
         self.assertEqual((stream["testified_lsn"], verdicts), (run.run_end, ["corrupt_unwritten"]))
 

@@ -62,18 +62,19 @@ class Stream:
         self.end = self.begin + len(self.kept) * self.span
 
     def _recorded_before_scan(self):
-        """§7.2, step 1"""
-        durable = max([self.row.durable] + [segment.link.testimony for segment in self.kept])
-        if self.kept and max(durable, self.begin) + (2 << 20) < self.kept[-1].base:
+        """§7.2, steps 1 and 2. Returns T and verified_from."""
+        by_links = [segment.link.testimony for segment in self.kept]
+        by_line = max(self.row.durable - (2 << 20), 0) // self.span * self.span
+        start = min(max([self.begin, by_line] + by_links), self.end)
+        if self.kept and start + (2 << 20) < self.kept[-1].base:
             last = self.kept[-1]
             recorded = max(frame.testimony for frame in last.frames_in_place(FRAMES_AT))
-            durable = max(durable, min(recorded, last.base))
-        return durable
+            start = max(start, min(recorded, last.base))
+        return max([self.row.durable] + by_links), start
 
     def _scan(self):
-        """§7.2, steps 2 to 5. Returns the run frames before X."""
-        durable = self._recorded_before_scan()
-        verified_from = max(self.begin, min(durable, self.end))
+        """§7.2, steps 3 to 5. Returns the run frames before X."""
+        durable, verified_from = self._recorded_before_scan()
         self.stop, runs = self.end, []
         for segment in self.kept:
             if segment.base + self.span <= verified_from:

@@ -10,7 +10,7 @@ cinnabar_test(log
             mirror_test.cpp truncation_test.cpp header_pages_test.cpp layout_test.cpp
             resolve_stream_test.cpp file_writes_test.cpp request_force_test.cpp
             stalled_writer_test.cpp record_waits_test.cpp disk_path_test.cpp commit_delay_test.cpp
-            metrics_test.cpp page_probe_test.cpp restricted_process_test.cpp
+            metrics_test.cpp page_probe_test.cpp restricted_process_test.cpp lost_records_test.cpp
             ../medium/instruction.cpp ../medium/single_step.cpp
     LIBRARIES log UNOPTIMISED)
 # This program replaces operator new, as the sanitizers do.

@@ -248,6 +248,7 @@ TEST_P(ByteClass, BeyondTestimonyLooksLikeATornTail) {
         killed = as_killed(log);
     }
     path_ = killed;
+    forget_recorded_ends(path_);
     sound_ = file_bytes(path_);
     with_flips({offset_in_file(path_, pattern(509, 150)) - format::kHeaderBytes, 192},
                [&](uint64_t) {

@@ -65,12 +65,13 @@ TEST_P(DamageTest, OfTheLastRecordAfterACleanCloseRefusesTheOpen) {
     EXPECT_EQ(read_all(must(log.stream("s"))).size(), kRecords - 1);
 }
 
-TEST_P(DamageTest, OfTheLastRecordAfterAKillLooksLikeATornTail) {
+TEST_P(DamageTest, OfTheLastRecordAfterAPowerFailureLooksLikeATornTail) {
     create(2048);
     Log log = open();
     Stream stream = must(log.add_stream("s", Writers::many));
     for (uint64_t i = 0; i < kRecords; ++i) lsns_.push_back(must(stream.append(pattern(i, kSize))));
     const auto killed = as_killed(log);
+    forget_recorded_ends(killed);
     flip_byte(killed, offset_in_file(killed, pattern(kRecords - 1, kSize)));
     Log again = open_at(killed);
     EXPECT_EQ(again.report().streams.at(0).end, lsns_.back());

@@ -165,6 +165,17 @@ inline uint64_t features_of(const std::filesystem::path& path) {
     return bits;
 }
 
+// Clears the durable LSNs that the catalogue records, which a power failure may lose.
+inline void forget_recorded_ends(const std::filesystem::path& path) {
+    const uint64_t catalogue =
+        offset_in_file(path, copy_of(std::as_bytes(std::span("CINNABAR", 8))));
+    std::fstream file(path, std::ios::binary | std::ios::in | std::ios::out);
+    for (uint64_t row = 0; row < 32; ++row)
+        file.seekp(static_cast<std::streamoff>(catalogue + 2048 + row * kLine))
+            << std::string(16, '\0');
+    ASSERT_TRUE(file.good());
+}
+
 class LogTest : public ::testing::TestWithParam<Medium> {
   protected:
     void SetUp() override {

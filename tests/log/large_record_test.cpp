@@ -162,6 +162,7 @@ TEST_P(LargeRecord, ThatIsTornIsDiscardedWholeAndThatWasDurableIsCorrupt) {
     must(stream_->append(payload));
     const auto last_bytes = copy_of(Bytes(payload).last(16));
     const auto torn = as_killed();
+    forget_recorded_ends(torn);
     flip_byte(torn, offset_in_file(torn, last_bytes));
     must(salvage_pool(torn, folder_ / "from torn"));
     EXPECT_EQ(lsns_in(reopened(folder_ / "from torn", options())), std::vector{first});
@@ -193,6 +194,7 @@ TEST_P(LargeRecord, AnAtomicBatchIsRecoveredWholeOrNotAtAll) {
         EXPECT_EQ(lsns_in(read_all(*stream_, lsns.front())), lsns);
         EXPECT_EQ(reopened(as_killed(), options()).size(), before + records.size());
         const auto torn = as_killed();
+        forget_recorded_ends(torn);
         flip_byte(torn, offset_in_file(torn, records.back()));
         EXPECT_EQ(reopened(torn, options()).size(), before);
     }

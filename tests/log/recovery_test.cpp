@@ -177,7 +177,7 @@ TEST_P(RecoveryTest, AfterAKillEverythingPublishedIsThere) {
             EXPECT_GT(report.segments, 5u);
             EXPECT_EQ(report.lines_erased, 0u);
             EXPECT_EQ(report.segments_renewed, 0u);
-            EXPECT_GT(report.bytes_flushed, 0u);
+            EXPECT_EQ(report.bytes_flushed > 0, life == 0);
             Stream stream = must(again.stream(report.name));
             EXPECT_EQ(stream.appended(), ends[i]);
             const auto records = read_all(stream);
@@ -369,7 +369,10 @@ TEST_P(RecoveryTest, ALifeWhoseMediumAsksForLessSaysSoBeforeItAppends) {
     EXPECT_EQ(known_durable_of(must(again.stream("s"))), std::vector<bool>(4, false));
 }
 
-class LongLazyRun : public LogTest {};
+class LongLazyRun : public LogTest {
+  protected:
+    static constexpr uint64_t kVerifiedBytesMax = 2 * kMegabyte + kMegabyte / 16;  // And a segment.
+};
 INSTANTIATE_TEST_SUITE_P(Log, LongLazyRun, kBoth, medium_name);
 
 TEST_P(LongLazyRun, IsNotVerifiedAgainOnceItIsForced) {
@@ -390,7 +393,7 @@ TEST_P(LongLazyRun, IsNotVerifiedAgainOnceItIsForced) {
         Log again = open_at(path);
         ASSERT_EQ(again.report().streams.size(), 2u);
         for (const StreamReport& stream : again.report().streams) {
-            EXPECT_LT(stream.bytes_verified, kMegabyte) << stream.name;
+            EXPECT_LE(stream.bytes_verified, kVerifiedBytesMax) << stream.name;
             EXPECT_GT(stream.end.value, 8 * kMegabyte) << stream.name;
         }
         EXPECT_TRUE(must(again.check()).empty());
@@ -407,7 +410,7 @@ TEST_P(LongLazyRun, IsNotVerifiedAgainIfItFilledThePoolToItsLastLine) {
     ASSERT_EQ(log.segments_free(), 0u);
     must(stream.force(last));
     const Log again = open_at(as_killed(log));
-    EXPECT_LT(again.report().streams[0].bytes_verified, kMegabyte);
+    EXPECT_LE(again.report().streams[0].bytes_verified, kVerifiedBytesMax);
     EXPECT_EQ(again.report().streams[0].end.value, last.value + kLine);
 }
 

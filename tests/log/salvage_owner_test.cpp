@@ -33,7 +33,10 @@ TEST_P(SalvageOwner, DoesNotGuessWhoseASegmentIs) {
     for (const char* name : {"a", "b"}) zero(path_, anatomy_->segment(name, 1) + 512, 64);
     const CopyReport report = salvage();
     EXPECT_TRUE(noted(report, "it may belong to stream 'a', stream 'b': it is saved separately"));
-    for (size_t i = 0; i < 2; ++i) EXPECT_EQ(report.streams[i].end, Lsn{span()});
+    for (size_t i = 0; i < 2; ++i) {
+        ASSERT_FALSE(report.streams[i].gaps.empty());
+        EXPECT_EQ(report.streams[i].gaps[0].begin, Lsn{span() + kLine});
+    }
     for (const char* name : {"a", "b"}) expect_apart(report, name, 1);
 }
 

@@ -75,6 +75,7 @@ TEST_P(SalvageTest, ReachesTheMarkWhereAllBehindIsLost) {
     const Anatomy now(path_);
     for (uint64_t ordinal = begin / span(); now.segments.contains({"a", ordinal}); ++ordinal)
         zero(path_, now.segment("a", ordinal), 4096);
+    forget_recorded_ends(path_);
     const CopyReport report = salvage();
     EXPECT_EQ(gaps_of(report, "a"), (std::vector<Lost>{{begin + kLine, mark.value}}));
     EXPECT_EQ(report.streams[0].gaps[0].range.length_bytes, 0u);

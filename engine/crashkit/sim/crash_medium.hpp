@@ -58,6 +58,10 @@ class CrashMedium {
     // --- the Medium concept ---------------------------------------------------------------------
     Domain domain() const { return domain_; }
     void store8(Site site, uint64_t* word, uint64_t value);
+    void store_pair(Site site, uint64_t* words, uint64_t first, uint64_t second) {
+        store8(site, words, first);
+        store8(site, words + 1, second);
+    }
     void copy(Site site, std::byte* to, const std::byte* from, size_t length);
     void zero(Site site, std::byte* to, size_t length);
     void store_frame(Site site, std::byte* to, const FrameWords& header,

@@ -301,11 +301,9 @@ class StreamCopier {
 
 // Rows keep their places, because a service's number is that of its row.
 //
-// A copied frame records its own LSN as durable, which may be within a run. Recovery must not begin
-// there, so `records_ends` stores the end of each stream too. It also serves a stream whose last
-// record no close frame follows.
-void store_tables(const PoolSurvey& survey, const pool::Space& fresh, uint32_t segments,
-                  bool records_ends) {
+// The end of each stream is recorded as durable, as after a close. A copied frame records only its
+// own LSN, which may be within a run.
+void store_tables(const PoolSurvey& survey, const pool::Space& fresh, uint32_t segments) {
     format::Catalogue& to = *fresh.catalogue;
     const auto store_row = [&](auto& place, auto row) {
         row.sum = format::row_sum(fresh.id, row);
@@ -313,9 +311,8 @@ void store_tables(const PoolSurvey& survey, const pool::Space& fresh, uint32_t s
     };
     for (const ResolvedStream& stream : survey.streams) {
         store_row(to.streams[stream.row], stream.entry);
-        if (records_ends)
-            store_value(to.stream_line(stream.row).durable,
-                        format::register_slot(fresh.id, stream.number(), stream.end));
+        store_value(to.stream_line(stream.row).durable,
+                    format::register_slot(fresh.id, stream.number(), stream.end));
     }
     for (uint32_t i = 0; i < format::kServiceRows; ++i) {
         if (!pool::in_use(survey.services[i])) continue;
@@ -366,8 +363,7 @@ Result<void> copy_pool_into(const pool::Space& old, const PoolSurvey& survey,
     if (!os::make_writable(reinterpret_cast<const std::byte*>(fresh.catalogue),
                            sizeof(format::Catalogue)))
         return fail(cannot_store());
-    store_tables(survey, fresh, segments,
-                 has_runs || survey.has_writer || survey.archive || survey.open_in_backup);
+    store_tables(survey, fresh, segments);
     store_superblocks(old, survey, fresh, has_runs);
     if (const auto archive = Archive::of_pool(old); !archive || *archive)
         report.notes.emplace_back(

@@ -66,6 +66,7 @@ class Resolver {
                          (!is_next || (before != nullptr && !head.follows(*before)));
             if (is_broken_) return;
             raise_durable_lsn(std::max(head.durable_lsn, is_next ? 0 : base_of(index)));
+            durable_by_links_ = std::max(durable_by_links_, head.durable_lsn);
             found_.segments.resize(index);
             found_.segments.push_back(head.id());
             before = &head;
@@ -84,10 +85,12 @@ class Resolver {
         const size_t count = found_.segments.size();
         uint64_t from = base_of(0);
         if (policy_ == Policy::recover && count != 0) {
-            from = std::clamp(found_.durable_lsn, from, base_of(count));
+            from = std::max({from, durable_by_links_, facts_.verified_to,
+                             pool::oldest_reverified(facts_.stored.durable_lsn, span_)});
+            from = std::min(from, base_of(count));
             // The links of a long stretch of lazy records all record the same old LSN. The frames
             // that were written after its force know better, and they are in the last segment.
-            if (const uint64_t last = base_of(count - 1); from + kReverifiedBytesMax < last) {
+            if (const uint64_t last = base_of(count - 1); from + pool::kReverifiedBytesMax < last) {
                 const SegmentSummary* const summary = summary_from(last);
                 if (summary == nullptr) return false;
                 from = std::clamp(summary->durable_lsn, from, last);
@@ -165,6 +168,7 @@ class Resolver {
     const Policy policy_;
     const uint64_t span_;
     ResolvedStream found_;
+    uint64_t durable_by_links_ = 0;
     bool is_broken_ = false;  // The chain goes on after a missing link.
 };
 

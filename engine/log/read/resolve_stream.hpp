@@ -9,9 +9,6 @@
 
 namespace cinnabar::log {
 
-// Recovery verifies this much again rather than look for a later record of the durable LSN.
-inline constexpr uint64_t kReverifiedBytesMax = uint64_t{2} << 20;
-
 // The segments whose links name one stream, by ordinal.
 using Chain = std::map<uint64_t, SegmentHead>;
 // By stream. Of two segments with one ordinal, the later generation counts.
@@ -49,6 +46,7 @@ struct StreamFacts {
     size_t pool_segments = 0;
     bool keeps_torn_runs = false;                       // Only a mutant sets it.
     std::map<uint64_t, SegmentSummary> summaries = {};  // By ordinal.
+    uint64_t verified_to = 0;  // The caller has no use for the frames below it, which are durable.
 };
 
 // Its durable LSN is the highest one that anything records.

@@ -76,9 +76,11 @@ PoolScan scan_pool(const pool::Space& space, const ParallelFor& parallel_for, bo
         const Chain& chain = chains[entry.stream];
         streams.push_back({stored_stream(space, row, entry, mark_of(space, entry, chain)), chain,
                            space.span(), space.segments.size(), keeps_torn_runs});
-        uint64_t& durable = streams.back().stored.durable_lsn;
-        if (const auto known = known_durable.find(entry.stream); known != known_durable.end())
-            durable = std::max(durable, known->second);
+        if (const auto known = known_durable.find(entry.stream); known != known_durable.end()) {
+            StreamFacts& facts = streams.back();
+            facts.verified_to = known->second;
+            facts.stored.durable_lsn = std::max(facts.stored.durable_lsn, known->second);
+        }
     }
     scan.streams =
         *resolve_streams(space, std::move(streams), Policy::recover, runner_on(parallel_for));

@@ -117,6 +117,16 @@ class PoolMedium {
         return {};
     }
 
+    // One sync or fence serves all streams.
+    Result<void> persist_stream_lines() {
+        format::Catalogue& catalogue = *space_.catalogue;
+        const uint64_t begin = space_.offset_of(&catalogue.stream_line(0));
+        const uint64_t last = space_.offset_of(&catalogue.stream_line(format::kStreamRows - 1));
+        Maintenance uncounted;
+        return persist({Site::durable_lsn_flush, Site::durable_lsn_fence},
+                       &catalogue.stream_line(0), last + format::kLineBytes - begin, uncounted);
+    }
+
     bool testimony_counts() const {
         return M::mutant(Mutant::weak_testimony_believed) ||
                pool::trusts_durable_lsns(space_, domain());

@@ -368,9 +368,8 @@ class RunWriter {
         }
         frontiers.publish(from, (to - from) / format::kLineBytes, is_fenced);
         if (is_fenced) frontiers.share(to);
-        const Result<void> done = is_fenced ? frames_.record_if_long(to - from)
-                                  : forced || stream_.has_failed_write() ? frames_.settle(to, work)
-                                                                         : Result<void>();
+        const bool must_sync = !is_fenced && (forced || stream_.has_failed_write());
+        const Result<void> done = must_sync ? frames_.settle(to, work) : Result<void>();
         frames_.count(work);
         if (has_crossed) stream_.host.crossed(stream_.name);
         return done.map([lsn] { return lsn; });

@@ -76,6 +76,13 @@ std::optional<uint64_t> mark_of(const Space& space, uint32_t service_row);
 uint64_t lowest_mark(const Space& space, uint32_t stream);
 // The durable LSN that the catalogue records for a stream, or 0.
 uint64_t recorded_durable_lsn(const Space& space, uint32_t stream);
+// Recovery verifies about this much of what is known to be durable, so that an open fails if the
+// newest records are corrupt, and still takes a bounded time.
+inline constexpr uint64_t kReverifiedBytesMax = uint64_t{2} << 20;
+// Recovery verifies nothing below the result, given that recorded LSN. It is a segment's base LSN.
+constexpr uint64_t oldest_reverified(uint64_t recorded_lsn, uint64_t span) {
+    return (recorded_lsn - std::min(recorded_lsn, kReverifiedBytesMax)) / span * span;
+}
 // What a truncation that has not finished discards of a stream. It is usually empty.
 format::LsnRange unfinished_truncation(const Space& space, uint32_t stream);
 // A recorded durable LSN was true by the rules of the medium that it was written on. It says

@@ -67,7 +67,7 @@ class Comparison {
             const auto stream = streams_.find(number);
             if (stream == streams_.end()) continue;
             if (scope == Scope::recovery) {
-                if (life.end_lsn() <= stream->second.durable) continue;
+                if (life.end_lsn() <= stream->second.verified_from) continue;
                 enter({space_.offset_of(life.base), life.segment_bytes});
             }
             SegmentLife frames = life;
@@ -82,7 +82,7 @@ class Comparison {
   private:
     struct Stream {
         std::string name;
-        uint64_t durable = 0;
+        uint64_t verified_from = 0;  // Recovery reads no frame below it.
         format::LsnRange discarded;
     };
 
@@ -152,7 +152,7 @@ class Comparison {
             return rank_if(range.end != 0, copy, range.end,
                            rank_if(range.begin != 0, copy[1]).first);
         }));
-        streams_[entry.stream] = {name_in(entry), lsns.end,
+        streams_[entry.stream] = {name_in(entry), oldest_reverified(lsns.end, space_.span()),
                                   lsns.begin != 0 ? lsns : format::LsnRange{}};
     }
 
@@ -223,7 +223,8 @@ class Comparison {
                                  });
         const auto stream = streams_.find(link.payload.stream);
         if (!verifies(link) || stream == streams_.end()) return;
-        stream->second.durable = std::max(stream->second.durable, format::testimony(link.header));
+        stream->second.verified_from =
+            std::max(stream->second.verified_from, format::testimony(link.header));
         life.base_lsn = link.header.lsn;
         linked_.emplace_back(std::move(life), stream->first);
     }

@@ -125,6 +125,58 @@ std::string closing(Trial& trial) {
     return opened || opened.error().code != Errc::corrupt ? "corruption is not detected" : "";
 }
 
+namespace {
+
+// Zeroes the stream from its last record on, in a copy of the pool with these bytes.
+bool notices_lost_tail(const OneStream& setup, Bytes bytes) {
+    SimPool pool(setup.pool, bytes);
+    const uint64_t lsn = setup.history.at("s").appended.back().lsn.value;
+    const log::PoolScan scan = log::scan_pool(pool.space(), sim::run_serially);
+    std::byte* const frames =
+        pool.space().segments[scan.streams.at(0).segments.at(0).segment] + format::kFramesOffset;
+    std::fill(frames + lsn, frames + kSpan, std::byte{0});
+    const auto opened = Life(pool, setup.options).open();
+    return !opened && opened.error().code == Errc::corrupt;
+}
+
+}  // namespace
+
+// No frame is left to say that the last record was durable, so the catalogue must.
+std::string losing_the_tail(Trial& trial) {
+    OneStream setup(without_spares(trial), {.seed = trial.seed});
+    Life& life = setup.life;
+    if (auto opened = life.open(); !opened) return opened.error().message;
+    Explorer explorer(trial, life, setup.prefix_check());
+
+    setup.append(100, Durability::lazy);
+    const Lsn first = setup.history["s"].appended.back().lsn;
+    std::vector<std::byte> killed;
+    const auto kill = [&](const Result<Lsn>&) {
+        killed.assign(setup.pool.bytes().begin(), setup.pool.bytes().end());
+    };
+    if (!life.engine().stream("s")->on_durable(first, kill) ||
+        !life.engine().stream("s")->writer()->force(first))
+        return "force";
+    life.note_durable(setup.history, "s");
+    if (setup.options.domain == Domain::page && !notices_lost_tail(setup, killed))
+        return "a record that was acknowledged before a kill is dropped silently";
+
+    setup.append(100, Durability::lazy);
+    life.kill();
+    if (auto opened = life.open(); !opened) return opened.error().message;
+    life.note_durable(setup.history, "s");
+    if (!notices_lost_tail(setup, setup.pool.bytes()))
+        return "a record that recovery has accepted is dropped silently";
+
+    setup.append(100, Durability::lazy);
+    if (auto closed = life.engine().close(); !closed) return closed.error().message;
+    explorer.look("after the close");
+    if (!explorer.failure.empty()) return explorer.failure;
+    return notices_lost_tail(setup, life.medium().durable_image())
+               ? ""
+               : "a record is dropped silently after a close and a power failure";
+}
+
 // A release above the durable frontier; it is refused.
 std::string releasing_too_far(Trial& trial) {
     OneStream setup(trial.life, {.seed = trial.seed});

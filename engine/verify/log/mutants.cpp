@@ -26,10 +26,10 @@ constexpr Site kFrames[] = {Site::forced_frame_store,  Site::lazy_frame_store,
                             Site::run_store,           Site::discard_store};
 
 // Fences that are an msync in the page domain. The others are not reached there.
-constexpr Site kSynced[] = {Site::ceiling_fence,   Site::header_a_fence, Site::header_b_fence,
-                            Site::mark_fence,      Site::accept_fence,   Site::erase_fence,
-                            Site::abandon_fence,   Site::intent_fence,   Site::discard_fence,
-                            Site::superblock_fence};
+constexpr Site kSynced[] = {Site::ceiling_fence,    Site::header_a_fence,   Site::header_b_fence,
+                            Site::mark_fence,       Site::accept_fence,     Site::erase_fence,
+                            Site::abandon_fence,    Site::intent_fence,     Site::discard_fence,
+                            Site::superblock_fence, Site::durable_lsn_fence};
 
 // Nothing of them is reached in another domain than that of pages.
 constexpr Site kPageOnly[] = {Site::accept_store, Site::page_sync, Site::pad_sync, Site::link_sync};
@@ -39,6 +39,8 @@ constexpr Mutant kPageMutants[] = {Mutant::nothing_accepted, Mutant::mirror_not_
 // These are tried only there.
 constexpr Mutant kPageOnlyMutants[] = {Mutant::first_page_accepted,
                                        Mutant::failure_forgotten,
+                                       Mutant::recorded_before_sync,
+                                       Mutant::recorded_after_acknowledgement,
                                        Mutant::failure_flagged_late,
                                        Mutant::running_sync_joined,
                                        Mutant::sync_of_leader_alone,
@@ -134,6 +136,11 @@ constexpr Known kKnown[] = {
      "the storing thread flushes and fences it, so both kinds of store are durable"},
     {"close_store_swapped_byte", "closing",
      "the storing thread flushes and fences it, so both kinds of store are durable"},
+    {"durable_lsn_store", "losing_the_tail"},
+    {"durable_lsn_flush", "losing_the_tail"},
+    {"durable_lsn_fence", "losing_the_tail"},
+    {"durable_lsn_fence_byte", "losing_the_tail"},
+    {"durable_lsn_fence_page", "losing_the_tail"},
     {"ceiling_store", "appending"},
     {"ceiling_flush", "appending"},
     {"ceiling_fence", "new_space"},
@@ -225,6 +232,10 @@ constexpr Known kKnown[] = {
     {"batch_published_early", "batching_threads"},
     {"failure_forgotten_page", "failing_and_going_on"},
     {"failure_flagged_late_page", "failing_threads"},
+    {"recorded_before_sync_page", "appending"},
+    {"recorded_after_acknowledgement_page", "losing_the_tail"},
+    {"recorded_before_accepted", "killing"},
+    {"recovered_end_not_recorded", "losing_the_tail"},
     {"torn_run_accepted", "atomic_batches"},
     {"batch_without_run", "atomic_batches"},
     {"abandoned_segments_kept", "abandoning"},

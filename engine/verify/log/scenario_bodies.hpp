@@ -15,6 +15,7 @@ std::string recycling(Trial& trial);
 std::string over_old_bytes(Trial& trial);
 std::string carrying(Trial& trial);
 std::string closing(Trial& trial);
+std::string losing_the_tail(Trial& trial);
 std::string releasing_too_far(Trial& trial);
 std::string reading_what_is_released(Trial& trial);
 

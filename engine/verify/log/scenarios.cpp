@@ -85,6 +85,8 @@ constexpr std::array kScenarios = {
              requesting_forces, Domain::page},
     Scenario{"sharing_spares", "neighbouring segments that share their syncs", sharing_spares,
              Domain::page},
+    Scenario{"losing_the_tail", "the newest records vanish after a process kill or a clean close",
+             losing_the_tail},
 };
 
 }  // namespace

@@ -85,6 +85,8 @@ std::vector<trials::Broken> every_call() {
 
 std::string_view scenario_that_reaches(const trials::Broken& call) {
     if (call.dropped == Site::forcer_flush) return "carrying_forward";
+    if (call.dropped == Site::durable_lsn_flush || call.dropped == Site::durable_lsn_fence)
+        return "closing";
     const bool needs_feature =
         call.dropped >= Site::run_store && call.dropped <= Site::superblock_fence;
     return needs_feature ? find_known(call.name)->scenario : "appending";
