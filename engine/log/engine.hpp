@@ -27,6 +27,8 @@ struct EngineOptions : WriteOptions {
     ParallelFor parallel_for;
     // Fails if another program has overwritten the pool's file. Empty where there is no file.
     std::function<Result<void>()> check_file;
+    // As for FileCheck.
+    std::function<Result<void>()> look_at_file;
     // Replaces the pages of a range that only one file of a mirrored pool can read. May be empty.
     std::function<Result<void>(const pool::Space&, ByteRange)> replace_unreadable;
     // Ends the error of a full pool with what else holds its space. May be empty.
@@ -174,7 +176,7 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
     }
 
     Result<void> healthy() const override {
-        if (medium_.failed()) return fail(pool_failed_error());
+        if (medium_.failed()) return fail(medium_.failure());
         return {};
     }
 
@@ -206,7 +208,9 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
     Result<void> close() override {
         std::lock_guard lock(mutex_);
         const Result<void> intact = check_not_overwritten();
-        Result<void> done = intact ? healthy() : intact;
+        Result<void> done = intact;
+        if (done && medium_.failed())
+            done = medium_.check_file().and_then([&] { return healthy(); });
         for (auto& [name, core] : streams_) {
             auto closed = intact ? core->parts().write_close_frame() : intact;
             if (!closed && done) done = std::move(closed);
@@ -218,7 +222,11 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
     }
 
     // A round of the forcer. None may be running when the engine closes.
-    void force_due(Due due) { requested_.run_round(due); }
+    void force_due(Due due) {
+        // The failure of the pool reports an error to whatever waits.
+        if (!medium_.failed() && medium_.is_file_check_due()) (void)medium_.check_file();
+        requested_.run_round(due);
+    }
 
     std::shared_ptr<const pool::Space> space() const override { return medium_.present_space(); }
     Result<void> prepare_growth() override { return medium_.use_feature(format::kGrownFeature); }
@@ -230,7 +238,7 @@ class Engine final : public WritableEngine, public Grower::Target, private Strea
   private:
     Engine(const pool::Space& space, M& medium, EngineOptions options)
         : options_(std::move(options)),
-          medium_(space, medium),
+          medium_(space, medium, options_.look_at_file),
           segments_(medium_, {options_.spares_max, options_.prefault, options_.prepare_headers,
                               options_.check_file,
                               [this](uint32_t segment) { return replace_unreadable(segment); }}) {}

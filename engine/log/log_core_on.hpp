@@ -66,6 +66,7 @@ class LogCoreOn final : public LogCore {
                    (max_pool_bytes() != 0 ? grower_->why_not() : "");
         };
         options.check_file = [this] { return pool_->check_content(); };
+        options.look_at_file = [this] { return pool_->check_not_lost(); };
         const auto begin = std::chrono::steady_clock::now();
         report_.notes = notes_of_fall_backs();
         report_.notes.insert(report_.notes.end(), pool_->notes().begin(), pool_->notes().end());

@@ -487,6 +487,10 @@ Result<void> Pool::check_content() const {
 Result<void> Pool::check_path() const {
     return impl_->check_path();
 }
+Result<void> Pool::check_not_lost() const {
+    const auto intact = check_content();
+    return !intact && intact.error().code == Errc::replaced ? intact : check_path();
+}
 bool Pool::had_unsafe_shutdown() const {
     return impl_->pool->had_unsafe_shutdown();
 }

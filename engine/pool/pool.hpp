@@ -132,6 +132,9 @@ class Pool {
     // failed (a table change could not be written).
     Result<void> check_content() const;
     Result<void> check_path() const;
+    // Fails only if the pool's file was overwritten, or if it or the mirror was removed or
+    // replaced. A failing device is left to the syncs. Errors: replaced, mirror_lost.
+    Result<void> check_not_lost() const;
 
     // The pool remembers what its medium is now, for whoever opens it later. Not done by open: a
     // pool whose log turns out to be damaged is left as it was. From here on an earlier copy of a

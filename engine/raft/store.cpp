@@ -157,8 +157,8 @@ Result<void> Store::usable() const {
 
 // The index may then have entries that the device has not.
 Result<void> Store::noting_failure(Result<void> result) {
-    if (!result && (result.error().code == Errc::io || result.error().code == Errc::failed))
-        has_ended_ = true;
+    constexpr std::array kEnding = {Errc::io, Errc::failed, Errc::replaced, Errc::mirror_lost};
+    if (!result && std::ranges::count(kEnding, result.error().code) != 0) has_ended_ = true;
     return result;
 }
 

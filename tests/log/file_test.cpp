@@ -1,6 +1,9 @@
 // The pool's file is copied, removed, replaced or overwritten while the log is open.
 #include <sys/stat.h>
 
+#include <thread>
+
+#include "cinnabar/mirror.hpp"
 #include "expected_leaks.hpp"
 #include "fixture.hpp"
 
@@ -25,6 +28,8 @@ class PoolFile : public LogTest {
     }
     static void append_to(Log& log) { must(must(log.stream("s")).append(pattern(1, 100))); }
     static size_t records_in(Log& log) { return read_all(must(log.stream("s"))).size(); }
+    // A force looks at the file only if the last look is this old.
+    static void let_the_last_look_expire() { std::this_thread::sleep_for(milliseconds(280)); }
 
     ExpectedLeaks leaks_;
 };
@@ -63,6 +68,87 @@ TEST_P(PoolFile, RemovalIsReported) {
     std::filesystem::remove(path_);
     EXPECT_EQ(code_of(log.check()), Errc::replaced);
     EXPECT_EQ(code_of(log.close()), Errc::replaced);
+}
+
+TEST_P(PoolFile, NoKindOfForceAcknowledgesAfterARemoval) {
+    const auto record = pattern(1, 100);
+    const Bytes records[] = {record, record};
+    const std::function<Errc(Stream&, Lsn)> forces[] = {
+        [&](Stream& stream, Lsn) { return code_of(stream.append(record)); },
+        [&](Stream& stream, Lsn) { return code_of(stream.append(pattern(1, 5000))); },
+        [&](Stream& stream, Lsn) { return code_of(stream.append_batch(records)); },
+        [](Stream& stream, Lsn lsn) { return code_of(stream.force(lsn)); },
+        [](Stream& stream, Lsn lsn) { return code_of(stream.request_force(lsn)); },
+        [&](Stream& stream, Lsn) {
+            auto writer = must(stream.begin_record());
+            must(writer.write(record));
+            return code_of(writer.finish());
+        }};
+    std::vector<Log> logs;
+    std::vector<Lsn> lsns;
+    for (size_t i = 0; i < std::size(forces); ++i) {
+        const auto path = as_killed();
+        lsns.push_back(
+            must(must(logs.emplace_back(open_at(path)).stream("s")).append(record, lazy())));
+        std::filesystem::remove(path);
+    }
+    let_the_last_look_expire();
+    for (size_t i = 0; i < logs.size(); ++i) {
+        SCOPED_TRACE(i);
+        Stream stream = must(logs[i].stream("s"));
+        Errc reported{};
+        must(
+            stream.on_durable(lsns[i], [&](const Result<Lsn>& done) { reported = code_of(done); }));
+        EXPECT_EQ(forces[i](stream, lsns[i]), Errc::replaced);
+        EXPECT_EQ(reported, Errc::failed);
+        const auto later = stream.append(record, lazy());
+        EXPECT_TRUE(code_of(later) == Errc::failed && contains(later.error().message, "removed"));
+        EXPECT_EQ(code_of(logs[i].close()), Errc::replaced);
+    }
+}
+
+TEST_P(PoolFile, TheTimerOfLazyRecordsAcknowledgesNothingAfterARemoval) {
+    OpenOptions timed = options();
+    timed.force_lazy_within = milliseconds(1);
+    Log log = open(timed);
+    Stream stream = must(log.stream("s"));
+    std::filesystem::remove(path_);
+    let_the_last_look_expire();
+    const auto done = stream.append(pattern(1, 100), lazy()).and_then([&](Lsn lsn) {
+        return stream.wait_durable(lsn);
+    });
+    EXPECT_EQ(code_of(done), Errc::failed);
+}
+
+TEST_P(PoolFile, ForcesGoOnAfterARenamingAndStopWhenAnotherFileTakesTheName) {
+    const auto backup = as_killed();
+    Log log = open();
+    std::filesystem::rename(path_, folder_ / "moved");
+    let_the_last_look_expire();
+    append_to(log);
+    std::filesystem::rename(backup, path_);
+    let_the_last_look_expire();
+    EXPECT_EQ(code_of(must(log.stream("s")).append(pattern(2, 100))), Errc::replaced);
+}
+
+TEST_P(PoolFile, ForcesStopWhenABackupIsWrittenOverIt) {
+    const auto backup = as_killed();
+    Log log = open();
+    Stream stream = must(log.stream("s"));
+    write_in_place(backup);
+    let_the_last_look_expire();
+    EXPECT_EQ(code_of(stream.append(pattern(1, 100))), Errc::replaced);
+    EXPECT_EQ(code_of(log.close()), Errc::replaced);
+    EXPECT_TRUE(file_bytes(path_) == file_bytes(backup));
+}
+
+TEST_P(PoolFile, ForcesStopWhenTheMirrorIsRemoved) {
+    must(set_mirror(path_, folder_ / "mirror"));
+    Log log = open();
+    std::filesystem::remove(folder_ / "mirror");
+    let_the_last_look_expire();
+    EXPECT_EQ(code_of(must(log.stream("s")).append(pattern(1, 100))), Errc::mirror_lost);
+    EXPECT_EQ(code_of(log.close()), Errc::mirror_lost);
 }
 
 TEST_P(PoolFile, RenamingIsHarmlessUntilAnotherFileTakesTheName) {

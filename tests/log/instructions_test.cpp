@@ -36,7 +36,20 @@ class LogInstructions : public LogTest {
         const auto one = pattern(1, kRecord);
         const auto two = pattern(2, kRecord);
         call(one);
-        return medium::single_step({}, [&] { call(two); });
+        return steps_of([&] { call(two); });
+    }
+
+    // A force may look at the pool's file first, if the last look is old
+    // (log/write/file_check.hpp).
+    template <class Call>
+    static Steps steps_of(Call&& call) {
+        Steps steps = medium::single_step({}, call);
+        std::erase_if(steps, [](const Executed& step) {
+            constexpr std::array<uintptr_t, 4> kLooks = {SYS_statx, SYS_fstat, SYS_newfstatat,
+                                                         SYS_pread64};
+            return std::ranges::count(kLooks, step.address) != 0;
+        });
+        return steps;
     }
 
     // The end, if it is this; it is taken off.
@@ -129,7 +142,7 @@ TEST_P(LogInstructions, ALazyRecordIsDurableOnceItIsForced) {
               Steps{});
     must(stream.force(last));
     last = must(stream.append(pattern(3, kRecord), lazy()));
-    Steps steps = without_proofs(medium::single_step({}, [&] { must(stream.force(last)); }));
+    Steps steps = without_proofs(steps_of([&] { must(stream.force(last)); }));
     SCOPED_TRACE(testing::PrintToString(steps));
     if (GetParam().emulate == Emulate::no) {
         drop_wake_up(steps);

@@ -277,7 +277,7 @@ class SegmentPool {
     }
 
     Result<void> prepare(Batch& batch, Steps steps, Maintenance& maintenance) {
-        if (medium_.failed()) return fail(pool_failed_error());
+        if (medium_.failed()) return fail(medium_.failure());
         Result<void> done = options_.check_file ? options_.check_file() : Result<void>();
         while (done && !batch.is_prepared()) {
             if (batch.unsynced) {

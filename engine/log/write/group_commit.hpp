@@ -33,6 +33,7 @@
 #include <cstdint>
 #include <functional>
 #include <mutex>
+#include <optional>
 #include <utility>
 
 #include "log/write/commit_delay.hpp"
@@ -55,13 +56,6 @@ struct SyncRange {
 };
 
 enum class OfferState : uint8_t { pending, durable, declined };
-
-inline Error pool_failed_error() {
-    return {Errc::failed,
-            "an earlier force of this pool failed: close and reopen the log to find out which "
-            "records are durable",
-            std::nullopt, std::nullopt};
-}
 
 template <World W>
 class GroupCommit {
@@ -93,6 +87,14 @@ class GroupCommit {
     }
 
     bool failed() const { return failed_round_.load(std::memory_order_acquire) != kNoRound; }
+    // What every call returns once the pool has failed.
+    Error later_error() const {
+        if (error_.code == Errc::failed) return error_;
+        return {Errc::failed,
+                "an earlier force of this pool failed: close and reopen the log to find out which "
+                "records are durable",
+                std::nullopt, std::nullopt};
+    }
     const SyncTimer& timer() const { return timer_; }
 
     // Adds a range, which is not empty and has been stored completely, to the open round.
@@ -138,7 +140,16 @@ class GroupCommit {
         if (ticket.follows) follow(ticket.round);
         const uint64_t failed_round = failed_round_.load(std::memory_order_acquire);
         if (ticket.round < failed_round || M::mutant(Mutant::follower_ignores_failure)) return {};
-        return fail(ticket.round == failed_round ? error_ : pool_failed_error());
+        return fail(ticket.round == failed_round ? error_ : later_error());
+    }
+
+    // Fails the pool in any domain, by a round that ends with this cause instead of a sync.
+    void stop(const Error& cause) {
+        std::unique_lock lock(mutex_);
+        stopped_by_ = Error{Errc::failed, cause.message, std::nullopt, std::nullopt};
+        const Ticket ticket = join_locked({0, 1});
+        lock.unlock();
+        (void)finish(Site::none, ticket);
     }
 
     // The range has been stored completely. It is taken along if at most `gap_max` bytes lie
@@ -228,6 +239,7 @@ class GroupCommit {
         await(vacated_, round - 1, next_leader_.word);
         SyncRange range;
         bool is_shared = false;
+        Result<void> synced;
         {
             std::unique_lock lock(mutex_);
             if (site == Site::page_sync && open_writers() < busy_writers_)
@@ -239,16 +251,19 @@ class GroupCommit {
                 offer_.is_taken = true;
                 if (!M::mutant(Mutant::offer_left_out)) range.add(offer_.range);
             }
+            if (stopped_by_) synced = fail(*stopped_by_);
             ++open_round_;
         }
         if (failed()) {
             end_round(round);
-            return fail(pool_failed_error());
+            return fail(later_error());
         }
-        timer_.begin();
-        auto synced = medium_.sync(site, mapping_.load(std::memory_order_acquire) + range.begin,
-                                   range.end - range.begin);
-        if (const auto time = timer_.end(); is_shared) delay_.note_sync(time);
+        if (synced) {
+            timer_.begin();
+            synced = medium_.sync(site, mapping_.load(std::memory_order_acquire) + range.begin,
+                                  range.end - range.begin);
+            if (const auto time = timer_.end(); is_shared) delay_.note_sync(time);
+        }
         if (synced || M::mutant(Mutant::failure_forgotten)) {
             end_round(round);
             return synced;
@@ -298,6 +313,7 @@ class GroupCommit {
     uint64_t open_round_ = 1;
     SyncRange open_range_;
     Offer offer_;
+    std::optional<Error> stopped_by_;
     uint32_t busy_writers_ = 1;              // So many were in a round when the last one finished.
     bool is_delayed_ = false;                // The leader of the open round waits for them.
     CommitDelay delay_;                      // It belongs to the leader whose turn it is.

@@ -11,7 +11,9 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "base/memory_shortage.hpp"
 #include "format/codec.hpp"
+#include "log/write/file_check.hpp"
 #include "log/write/group_commit.hpp"
 #include "pool/catalogue/tables.hpp"
 #include "pool/pool.hpp"
@@ -36,10 +38,12 @@ class PoolMedium {
   public:
     using M = typename W::Medium;
 
-    PoolMedium(const pool::Space& space, M& medium)
+    // `look_at_file` is as for FileCheck.
+    PoolMedium(const pool::Space& space, M& medium, std::function<Result<void>()> look_at_file = {})
         : space_(space),
           medium_(medium),
           group_(medium, space.base, [this] { notify_watchers(); }),
+          file_check_(std::move(look_at_file)),
           features_(format::superblock_of(*space.catalogue).incompatible_features) {}
 
     // The space as it was opened. Only its segments and its mapping change when the pool grows.
@@ -74,6 +78,18 @@ class PoolMedium {
     Domain domain() const { return medium_.domain(); }
 
     bool failed() const { return group_.failed(); }
+    // Call it only after failed() has returned true.
+    Error failure() const { return group_.later_error(); }
+
+    bool is_file_check_due() const { return file_check_.is_due(); }
+    // Fails the pool if its file is lost. Errors: replaced, mirror_lost.
+    [[gnu::noinline]] Result<void> check_file() {
+        const OnMemoryShortage waits(OnMemoryShortage::wait);
+        auto present = file_check_.run();
+        if (!present) group_.stop(present.error());
+        return present;
+    }
+
     const SyncTimer& sync_timer() const { return group_.timer(); }
 
     // Whether a stream other than this one has been synced since the open.
@@ -225,6 +241,7 @@ class PoolMedium {
     const pool::Space& space_;
     M& medium_;
     GroupCommit<W> group_;
+    FileCheck file_check_;
     std::atomic<bool> has_grown_{false};
     std::atomic<uint64_t> synced_stream_{0};
     std::atomic<uint64_t> features_;  // The incompatible features that are durably set.

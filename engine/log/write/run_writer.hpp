@@ -112,7 +112,7 @@ class RunWriter {
 
     Result<Lsn> finish_record() {
         const OnMemoryShortage waits(OnMemoryShortage::wait);
-        if (auto ok = stream_.writable(); !ok) return abandon(std::move(ok.error()));
+        if (auto ok = stream_.forceable(); !ok) return abandon(std::move(ok.error()));
         store_run_frame(run_.head, run_.frame, {});
         count_record(run_.frame.payload_bytes);
         return commit(run_.frame.forced, Lsn{run_.begin});

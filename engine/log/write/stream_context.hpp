@@ -76,7 +76,7 @@ class StreamContext {
     Result<void> usable() const {
         if (is_alive() && !has_ended()) [[likely]]
             return {};
-        return readable().and_then([]() -> Result<void> { return fail(pool_failed_error()); });
+        return readable().and_then([this]() -> Result<void> { return fail(medium.failure()); });
     }
 
     // The first thread that asks becomes the writer of a single-writer stream.
@@ -94,6 +94,18 @@ class StreamContext {
     [[gnu::always_inline]] bool is_writable() const {
         return is_alive() && !has_ended() &&
                (has_many_writers || writer_.load(std::memory_order_relaxed) == thread_token());
+    }
+
+    // A call that forces also looks at the pool's file (file_check.hpp).
+    Result<void> forceable() {
+        if (auto ok = writable(); !ok || !medium.is_file_check_due()) return ok;
+        return medium.check_file();
+    }
+    [[gnu::always_inline]] bool is_writable(Durability durability) const {
+        return is_writable() && (durability != Durability::forced || !medium.is_file_check_due());
+    }
+    Result<void> writable(Durability durability) {
+        return durability == Durability::forced ? forceable() : writable();
     }
 
     void count(const Maintenance& more) {

@@ -15,7 +15,7 @@ class StreamCore final : public ReadableStream {
         : ReadableStream(start.entry, medium.space().segment_bytes),
           parts_(medium, segments, host, options, start) {
         set_writer(parts_);
-        medium.watch_failure(this, [this] { frontiers_.give_up(pool_failed_error()); });
+        medium.watch_failure(this, [this] { frontiers_.give_up(stream_.medium.failure()); });
     }
     ~StreamCore() override {
         if (stream_.is_alive()) stream_.medium.unwatch_failure(this);

@@ -228,7 +228,7 @@ class Tail {
     }
 
     Result<Step> cross(uint64_t tail, const Draw& draw) {
-        if (stream_.medium.failed()) return fail(pool_failed_error());
+        if (stream_.medium.failed()) return fail(stream_.medium.failure());
         if (ring().next() >= kOrdinalsMax)
             return fail(Errc::full, "stream '" + stream_.name +
                                         "' has run out of LSNs: continue in a new stream");
