@@ -7,6 +7,7 @@ cinnabar_room(node
             log/relocation.cpp log/space_reclaimer.cpp log/state_stream.cpp
             participants/breadcrumbs.cpp participants/participant_log.cpp
             participants/participants.cpp participants/loop_relief.cpp
+            participants/pool_ownership.cpp
             participants/store_hooks.cpp participants/trail.cpp participants/waits_of_node.cpp
             remote/ack_queue.cpp remote/admission.cpp remote/backlog.cpp remote/call_graph.cpp
             remote/peer_table.cpp remote/remote.cpp remote/restore_check.cpp

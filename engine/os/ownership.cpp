@@ -133,4 +133,16 @@ void set_ownership(const File& file, const Ownership& wanted) {
     if (mode != (status->st_mode & ALLPERMS)) ::fchmod(file.descriptor(), mode);
 }
 
+// The group bits of a file with an ACL are its mask, which limits the users that it names too.
+void restrict_to(const File& file, const Ownership& model) {
+    const auto status = file.status();
+    const auto found = ownership_of(file);
+    if (!status || !found) return;
+    const mode_t of_others = model.mode & S_IRWXO;
+    const mode_t of_group =
+        found->group == model.group ? model.mode & S_IRWXG : of_others << kGroupShift;
+    const mode_t excess = found->mode & (S_IRWXG | S_IRWXO) & ~(of_group | of_others);
+    if (excess != 0) ::fchmod(file.descriptor(), status->st_mode & ALLPERMS & ~excess);
+}
+
 }  // namespace cinnabar::os

@@ -29,4 +29,8 @@ std::optional<Ownership> ownership_of(const std::filesystem::path& path);
 // permissions beyond reading and writing.
 void set_ownership(const File& file, const Ownership& wanted);
 
+// Takes from the file's group and from other users the rights that `model` does not give them. If
+// the system refuses that, as it does for another user's file, the mode stays.
+void restrict_to(const File& file, const Ownership& model);
+
 }  // namespace cinnabar::os

@@ -1,5 +1,6 @@
 # Ready-made participants. Of the node, they use the public headers, loop_relief.hpp,
-# store_hooks.hpp and waits_of_node.hpp. The store's mutants are in commit/mutant.hpp.
+# pool_ownership.hpp, store_hooks.hpp and waits_of_node.hpp. The store's mutants are in
+# commit/mutant.hpp.
 cinnabar_room(services
     SOURCES retry.cpp async_retry.cpp
             locks/locks.cpp locks/lock_manager.cpp

@@ -116,6 +116,34 @@ TEST_P(Memory, RandomTransactionsLeaveWhatTheCommittedOnesStored) {
     EXPECT_EQ(alarms_, "");
 }
 
+TEST_P(Memory, ANewRegionHasTheModeOfItsPool) {
+    close();
+    for (const mode_t mode : {0600, 0660}) {
+        const fs::path folder = folder_ / std::to_string(mode);
+        fs::create_directory(folder);
+        must(Log::create(folder / "pool", {.pool_bytes = log_test::kPoolBytes}));
+        fs::permissions(folder / "pool", static_cast<fs::perms>(mode));
+        std::ofstream(folder / "first.cinnabar-creating") << "left by a killed process";
+        const mode_t mask = ::umask(0);
+        EXPECT_EQ(error_of_open(two_regions(folder, is_in_place()), folder / "pool"), Errc{});
+        ::umask(mask);
+        for (const char* name : {"first", "second"})
+            EXPECT_EQ(fs::status(folder / name).permissions(), static_cast<fs::perms>(mode));
+    }
+}
+
+TEST_P(Memory, AnOpenTakesFromARegionTheRightsThatItsPoolDoesNotGive) {
+    commit(0, "some");
+    close();
+    fs::permissions(path_, static_cast<fs::perms>(0640));
+    fs::permissions(folder_ / "first", static_cast<fs::perms>(0666));
+    fs::permissions(folder_ / "second", static_cast<fs::perms>(0600));
+    reopen();
+    EXPECT_EQ(fs::status(folder_ / "first").permissions(), static_cast<fs::perms>(0640));
+    EXPECT_EQ(fs::status(folder_ / "second").permissions(), static_cast<fs::perms>(0600));
+    EXPECT_EQ(text_in(*memory_), "some");
+}
+
 TEST_P(Memory, ADeadlineUndoesNothingUntilTheEditHasEnded) {
     commit(0, "old");
     Transaction transaction = node().begin(milliseconds(2000));

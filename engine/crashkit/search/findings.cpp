@@ -92,8 +92,8 @@ Violation write_files(const Explanation& found, size_t index, const Options& opt
         shown.replay = replay;
         const std::string path = new_path(options.page_folder, ".html");
         const std::string page = explain::page_of(shown, found.finding, *found.trace);
-        explain::note_file(explain::write_file(path, std::as_bytes(std::span(page)), DEFFILEMODE),
-                           path, &Violation::page_file, violation);
+        explain::note_file(explain::write_file(path, std::as_bytes(std::span(page))), path,
+                           &Violation::page_file, violation);
     }
     return violation;
 }

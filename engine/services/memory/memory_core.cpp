@@ -6,6 +6,7 @@
 
 #include "base/check.hpp"
 #include "locks/handler_turns.hpp"
+#include "node/participants/pool_ownership.hpp"
 #include "services/log_space.hpp"
 #include "services/state/state_format.hpp"
 
@@ -602,7 +603,7 @@ void Memory::recover(Replay& replay) {
     const std::optional<Written> written = value_of(replay.next());
     require_own(state || !written);
     is_recovered_ = false;
-    regions_.emplace(options_, state);
+    regions_.emplace(options_, state, node::pool_ownership_of(owner_));
     recover_files(replay, written);
     if (options_.check_stores) checker_.emplace(*regions_);
     // A transaction in doubt shows its new values, as it did before the restart.

@@ -98,10 +98,15 @@ os::OpenFile directory_of(const std::filesystem::path& path) {
                                  O_RDONLY | O_DIRECTORY);
 }
 
-void create_region_file(const RegionOptions& region) {
+// A draft that a killed process has left may be open in another user's process, so it is not
+// reused.
+void create_region_file(const RegionOptions& region, const std::optional<os::Ownership>& pool) {
     const os::OpenFile directory = directory_of(region.path);
     const std::string name = region.path.filename(), draft = name + ".cinnabar-creating";
-    const os::OpenFile file = directory.open(draft, O_WRONLY | O_CREAT | O_TRUNC);
+    ::unlinkat(directory.descriptor(), draft.c_str(), 0);
+    const os::OpenFile file =
+        os::OpenFile::at_path(region.path.parent_path() / draft, O_WRONLY | O_CREAT | O_EXCL);
+    if (pool) os::set_ownership({file.descriptor(), file.path()}, *pool);
     const Result<void> made = caught([&] {
         allocate(file, region.bytes, region.path);
         file.write(0, region_header(random_id(), region.bytes, 0));
@@ -209,8 +214,9 @@ void Regions::File::flush(const void* first, size_t bytes) const {
             static_cast<uint64_t>(static_cast<const char*>(first) - shared.get())));
 }
 
-Regions::Regions(const MemoryOptions& options, std::optional<std::string_view> checkpoint)
-    : run_(random_id()) {
+Regions::Regions(const MemoryOptions& options, std::optional<std::string_view> checkpoint,
+                 std::optional<os::Ownership> pool)
+    : pool_(std::move(pool)), run_(random_id()) {
     std::string_view listings = checkpoint ? checkpoint->substr(kRegionMagic.size()) : "";
     if (checkpoint && checkpoint->starts_with(kCheckpointMagic)) {
         listed_run_ = take_number(listings);
@@ -236,6 +242,7 @@ void Regions::accept() {
     try {
         extend_files();
         for (File& opened : files_) {
+            if (pool_) os::restrict_to({opened.file.descriptor(), opened.file.path()}, *pool_);
             opened.prevent_stale_blocks();
             const bool grows = opened.stated_bytes > opened.found_bytes;
             if (grows) opened.grow();
@@ -294,7 +301,7 @@ Regions::File Regions::open_file(const RegionOptions& region,
     const bool is_new = ::access(region.path.c_str(), F_OK) != 0 && errno == ENOENT;
     if (is_new) {
         if (listed) refuse(Errc::not_found, "is missing: put the file back, or correct the path");
-        create_region_file(region);
+        create_region_file(region, pool_);
     }
     const auto open = [&] { return os::OpenFile::at_path(region.path, O_RDWR | O_NONBLOCK); };
     File opened{open()};

@@ -44,6 +44,7 @@
 
 #include "cinnabar/memory.hpp"
 #include "os/file_lock.hpp"
+#include "os/ownership.hpp"
 #include "os/sync_owner.hpp"
 
 namespace cinnabar::services {
@@ -72,8 +73,10 @@ struct TrailerNote {
 class Regions {
   public:
     // `checkpoint` is the state of the participant's last checkpoint. This creates the files that
-    // are new, and changes no others.
-    Regions(const MemoryOptions& options, std::optional<std::string_view> checkpoint);
+    // are new, and changes no others. No file ends up more open than `pool` says. Without it, new
+    // files are private, and the others stay as they are.
+    Regions(const MemoryOptions& options, std::optional<std::string_view> checkpoint,
+            std::optional<os::Ownership> pool);
 
     // These are for recovery, before it changes a file. They throw `wrong_layout` if a file is from
     // another moment than the log.
@@ -172,6 +175,7 @@ class Regions {
     const File& file_of(uint64_t address, uint64_t bytes) const;
 
     std::vector<File> files_;
+    const std::optional<os::Ownership> pool_;
     const uint64_t run_;
     const pid_t process_ = ::getpid();
     uint64_t listed_run_ = 0;  // It is 0 without a checkpoint, and for version 1.

@@ -107,6 +107,7 @@ class Run(CrashRun):
         self.assertRegex(done.stdout, f"  fix tried: {fix}\\S+ no violation is found\n")
         with open(os.path.join(self.images, "violation-1.html"), encoding="utf-8") as file:
             self.assertIn(f"<dt>Fix tried</dt><dd>{fix}", file.read())
+            self.assertEqual(os.fstat(file.fileno()).st_mode & 0o077, 0, "it shows the file's data")
         self.assertEqual(self.folders(), [])
         os.remove(self.file)
         done = self.ledger(VIOLATION, "no_flush_last", "right", "--fixes", "0")

@@ -2,6 +2,8 @@
 // description, and then the sector contents, whose checksum is part of the description.
 #include "crashkit/directory/model/recording.hpp"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <filesystem>
 #include <fstream>
@@ -11,6 +13,7 @@
 #include "crashkit/search/fields.hpp"
 #include "crashkit/trace/failures.hpp"
 #include "crashkit/trace/paths.hpp"
+#include "os/file.hpp"
 
 namespace cinnabar::crash::directory {
 
@@ -125,18 +128,18 @@ uint32_t checksum_of(const Recording& recording, FileModel model) {
 
 void save(const Recording& recording, const std::string& path) {
     const std::string description = description_of(recording);
-    std::ofstream file(path, std::ios::binary);
-    // It holds the content of files that may be private.
-    std::error_code ignored;
-    using std::filesystem::perms;
-    std::filesystem::permissions(path, perms::owner_read | perms::owner_write, ignored);
+    // It holds the content of files that may be private, so no other user may ever have opened it.
+    ::unlink(path.c_str());
+    const os::Descriptor created = os::Descriptor::open(path, O_WRONLY | O_CREAT | O_EXCL);
+    std::ofstream file;
+    if (created.valid()) file.open(path, std::ios::binary);
     file << packed(explain::build_of_program(), description.size(), checksum_of_bytes(description))
          << description;
     for (ContentId id = 1; id < recording.store.size(); ++id) file << recording.store[id];
     file.close();
     if (file) return;
     const int error = errno;
-    std::filesystem::remove(path, ignored);
+    ::unlink(path.c_str());
     errno = error;
     throw_system_error(in_quotes(path) + " cannot be written");
 }
