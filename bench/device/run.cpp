@@ -234,7 +234,7 @@ Report measure_device(Run& run, const DeviceBenchOptions& options) {
     run.environment().note_medium(scratch, log.medium());
     run.environment().has_own_warnings = true;
     Storage storage = storage_of(scratch.path());
-    if (log.medium().may_be_volatile)
+    if (run.environment().floor.may_be_volatile)
         storage.not_durable.emplace_back("the kernel does not report this memory as persistent");
     return device_report(run, options, measure_cases(run, options, scratch, log), storage,
                          log.medium());

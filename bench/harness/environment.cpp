@@ -92,7 +92,8 @@ void Environment::note_medium(const Scratch& scratch, const MediumInfo& found) {
     emulate = !found.emulated                ? Emulate::no
               : found.domain == Domain::byte ? Emulate::byte
                                              : Emulate::cache_line;
-    floor = {found.domain, found.emulated || found.domain == Domain::page, found.may_be_volatile};
+    const bool is_page_cache = found.emulated || found.domain == Domain::page;
+    floor = {found.domain, is_page_cache, found.may_be_volatile && !is_page_cache};
 }
 
 void Environment::note_emulated_or_disk(const Scratch& scratch, bool is_on_disk) {
