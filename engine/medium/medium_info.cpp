@@ -12,7 +12,9 @@ std::string MediumInfo::sentence() const {
     if (modelled.fence_ns != 0) text += ", +" + std::to_string(modelled.fence_ns) + " ns a fence";
     if (modelled.line_ns != 0) text += ", +" + std::to_string(modelled.line_ns) + " ns a line";
     if (modelled.any()) text += " (modelled)";
-    if (may_be_volatile) text += ", not reported as persistent by the kernel";
+    if (may_be_volatile && !emulated)
+        text += domain == Domain::page ? ", lost at a reboot"
+                                       : ", not reported as persistent by the kernel";
     return text;
 }
 

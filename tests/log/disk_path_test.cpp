@@ -47,6 +47,14 @@ TEST_P(PathOnTmpfs, OnlyADiskHasAWorkingCopyAndWritesRecordsBySystemCalls) {
     EXPECT_EQ(counted_bytes("wchar:") - before >= 20 * 5000, GetParam().takes_disk_path);
 }
 
+TEST_P(PathOnTmpfs, TmpfsIsCalledVolatile) {
+    for (const OpenOptions& with : {options(), read_only()}) {
+        const MediumInfo medium = open(with).medium();
+        EXPECT_EQ(medium.may_be_volatile, !GetParam().takes_disk_path);
+        EXPECT_EQ(contains(medium.sentence(), "lost at a reboot"), medium.may_be_volatile);
+    }
+}
+
 // libpmemobj gives each thread of an open pool another lane.
 TEST_P(PathOnTmpfs, ADiskKeepsLittleHeapAndAnyThreadChangesItsTables) {
     const size_t before = ::mallinfo2().uordblks;

@@ -133,7 +133,8 @@ Result<void> Prober::check_mappable() {
     if (!page) return fail(page.error());
     found_.domain = medium::find_domain(file_.descriptor(), (*page)->bytes());
     found_.can_sync_fail = found_.domain == Domain::page && !file_system.is_in_memory();
-    found_.may_be_volatile = found_.domain != Domain::page && !os::is_reported_persistent(file_);
+    found_.may_be_volatile = found_.domain == Domain::page ? file_system.is_in_memory()
+                                                           : !os::is_reported_persistent(file_);
     found_.lacks_dax_option = found_.can_sync_fail && os::is_on_memory_device(file_);
     return {};
 }

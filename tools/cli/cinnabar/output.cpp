@@ -28,6 +28,11 @@ void put_range(Json& json, const ByteRange& range) {
     json["length_bytes"] = range.length_bytes;
 }
 
+// Such memory passes for persistent, so every command says what it is. For tmpfs only `info` does.
+bool is_doubtful_dax(const MediumInfo& medium) {
+    return medium.may_be_volatile && medium.domain != Domain::page && !medium.emulated;
+}
+
 }  // namespace
 
 Json document() {
@@ -37,23 +42,23 @@ Json document() {
 Json document(const Log& log) {
     Json out = document();
     out["emulated"] = log.medium().emulated;
-    if (log.medium().may_be_volatile) out["may_be_volatile"] = true;
+    if (is_doubtful_dax(log.medium())) out["may_be_volatile"] = true;
     return out;
 }
 
 std::string labelled(const Log& log, const std::string& sentence) {
-    if (log.medium().may_be_volatile) return sentence + "; " + log.medium().sentence();
+    if (is_doubtful_dax(log.medium())) return sentence + "; " + log.medium().sentence();
     if (!log.medium().emulated) return sentence;
     return sentence + "; " + log.medium().sentence() + ": nothing survives a power failure";
 }
 
 void say_if_emulated(const Log& log) {
-    if (log.medium().emulated || log.medium().may_be_volatile) say(log.medium().sentence());
+    if (log.medium().emulated || is_doubtful_dax(log.medium())) say(log.medium().sentence());
 }
 
 bool say_if_volatile(const std::string& pool) {
     const auto probed = pool::probe(pool);
-    if (!probed || !probed->may_be_volatile) return false;
+    if (!probed || !probed->may_be_volatile || probed->domain == Domain::page) return false;
     say("the kernel does not report the memory of '" + pool +
         "' as persistent, so a power failure may erase the pool");
     return true;
