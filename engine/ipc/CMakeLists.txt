@@ -18,7 +18,8 @@ cinnabar_proto(cinnabar_etcd_proto ${cinnabar_SOURCE_DIR}/engine MESSAGES ipc/et
 # The plug-in with gRPC has a copy of these.
 ipc_objects(cinnabar_rpc_basics
     headroom.cpp link/socket_file.cpp session/address.cpp
-    tls/certificate_watcher.cpp tls/pem_files.cpp tls/trust.cpp)
+    tls/certificate_watcher.cpp tls/pem_files.cpp tls/revocations.cpp tls/server_check.cpp
+    tls/trust.cpp)
 # The simulation compiles these once more, with mutants.
 ipc_objects(cinnabar_rpc_core
     core/address_book.cpp core/call_part.cpp core/calls.cpp core/handshake.cpp core/proto_bytes.cpp
@@ -29,6 +30,7 @@ ipc_objects(cinnabar_rpc_objects
     session/call_tags.cpp session/hand_overs.cpp session/inbox.cpp session/orders.cpp
     session/incoming_call.cpp session/outgoing_call.cpp session/outbox.cpp
     session/peers.cpp session/direct_orders.cpp session/known_pools.cpp session/reply_spill.cpp
+    session/order_server.cpp
     link/packet_stream.cpp link/carrier.cpp link/connection.cpp
     link/tunnel.cpp link/connector.cpp link/direct_link.cpp link/ucx_control.cpp
     link/ucx_memory.cpp tls/seal.cpp

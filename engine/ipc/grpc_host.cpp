@@ -2,8 +2,6 @@
 
 #include <utility>
 
-#include "ipc/session/remote_orders.hpp"
-
 namespace cinnabar::ipc {
 
 Result<std::optional<GrpcHost::Outgoing>> NodeForGrpc::begin_call(const std::string& address) {
@@ -57,7 +55,7 @@ Result<std::string> NodeForGrpc::obey(const std::string& caller, const Identity&
     node::Admission& admission = tags_.manager().admission();
     if (const auto local = trust_.check_caller(caller); !local)
         return admission.refuse(node::Refused::identity, Errc::permission, local.error().message);
-    return obey_operator(*node_, admission, trust_, other, order);
+    return orders_->obey({other}, order);
 }
 
 }  // namespace cinnabar::ipc

@@ -3,16 +3,17 @@
 
 #include "ipc/grpc_module.hpp"
 #include "ipc/session/call_tags.hpp"
+#include "ipc/session/order_server.hpp"
 
 namespace cinnabar::ipc {
 
 // NOLINTNEXTLINE(cppcoreguidelines-virtual-class-destructor): the class is final.
 class NodeForGrpc final : public GrpcHost {
   public:
-    // The node is set before the link serves.
+    // `orders` is set before the link serves.
     NodeForGrpc(Peers& peers, const CallTags& tags, const Trust& trust,
-                const std::unique_ptr<Node>& node)
-        : peers_(peers), tags_(tags), trust_(trust), node_(node) {}
+                const std::unique_ptr<OrderServer>& orders)
+        : peers_(peers), tags_(tags), trust_(trust), orders_(orders) {}
 
   private:
     Session::Hearer& hearer() override { return peers_; }
@@ -46,7 +47,7 @@ class NodeForGrpc final : public GrpcHost {
     Peers& peers_;
     const CallTags& tags_;
     const Trust& trust_;
-    const std::unique_ptr<Node>& node_;
+    const std::unique_ptr<OrderServer>& orders_;
 };
 
 }  // namespace cinnabar::ipc

@@ -24,11 +24,12 @@ endif()
 if(TARGET cinnabar_node_program AND TARGET example_editor)
     add_executable(released_file_server released_file_server.cpp)
     target_link_libraries(released_file_server PRIVATE cinnabar::ipc example_proto cinnabar_flags)
-    foreach(name direct etcd exam file_server_upgrade hand_over serve txn word_count)
+    foreach(name direct etcd exam file_server_upgrade hand_over serve trust txn word_count)
         add_test(NAME integration.${name}
                  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py)
         set(programs "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>"
                      "RELEASED_FILE_SERVER=$<TARGET_FILE:released_file_server>"
+                     "CINNABAR_LINKS=tcp$<$<BOOL:${CINNABAR_WITH_UCX}>:,ucx>"
                      "CINNABAR_EXAMPLES=$<TARGET_FILE_DIR:example_editor>")
         set_tests_properties(integration.${name} PROPERTIES
             LABELS integration TIMEOUT 240 ENVIRONMENT "${programs}")

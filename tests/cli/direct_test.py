@@ -50,8 +50,8 @@ class Direct(NodesTest):
             subprocess.run(
                 ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt",
                  "ec_paramgen_curve:prime256v1", "-nodes", "-subj", f"/CN={name}", "-addext",
-                 f"subjectAltName=URI:cinnabar://{uri}", "-keyout", f"{name}.key", "-out",
-                 f"{name}.pem"], check=True, capture_output=True)
+                 f"subjectAltName=URI:cinnabar://{uri},DNS:localhost", "-keyout", f"{name}.key",
+                 "-out", f"{name}.pem"], check=True, capture_output=True)
         subprocess.run("cat node.pem operator.pem client.pem >all", shell=True, check=True)
         self.serve('id = 9\npool = "9.pool"\nlisten = "ipc://9"\n[certificates]\n'
                    'authority = "all"\ncertificate = "node.pem"\nkey = "node.key"\n')

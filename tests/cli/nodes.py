@@ -58,9 +58,12 @@ class NodesTest(ProgramTest):
 
     def serve(self, config=CONFIG, **options):
         process = self.start_serving(config, **options)
+        self.await_address()
+        return process
+
+    def await_address(self):
         self.hears(9, "}\n")
         self.served = json.loads(next(line for line in self.said(9).splitlines() if line[0] == "{"))
-        return process
 
     def request(self, port, path, host="127.0.0.1"):
         """Returns the status and the body."""

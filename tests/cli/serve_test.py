@@ -85,7 +85,7 @@ class Serve(NodesTest):
     def certify(self, name, uri=None, by=None):
         signed = ["-CA", f"{by}.pem", "-CAkey", f"{by}.key",
                   "-addext", "basicConstraints=CA:FALSE",
-                  "-addext", f"subjectAltName=URI:cinnabar://{uri}"] if by else []
+                  "-addext", f"subjectAltName=URI:cinnabar://{uri},IP:127.0.0.1"] if by else []
         subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "group:P-256",
                         "-nodes", "-subj", f"/CN={name}", "-keyout", f"{name}.key",
                         "-out", f"{name}.pem", *signed], check=True, capture_output=True)

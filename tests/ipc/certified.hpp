@@ -29,11 +29,12 @@ class Certified : public Base {
     }
     // For whoever is named so ("node/2", "client").
     Certificates sign(const std::string& file, const std::string& name,
-                      const std::string& authority = "authority", int days = 2) const {
+                      const std::string& authority = "authority", int days = 2,
+                      const std::string& hosts = "DNS:localhost,IP:127.0.0.1") const {
         run("req -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=" + file +
             " -keyout " + file + ".key -out " + file + ".csr");
         std::ofstream(this->folder_ / (file + ".ext"))
-            << "subjectAltName=URI:cinnabar://" << name << ",DNS:localhost\n";
+            << "subjectAltName=URI:cinnabar://" << name << "," << hosts << "\n";
         // OpenSSL 3.5 refuses a negative number of days. With none, the certificate is valid only
         // in the present second.
         run("x509 -req -in " + file + ".csr -CA " + authority + ".pem -CAkey " + authority +

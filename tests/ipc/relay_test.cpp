@@ -61,6 +61,22 @@ TEST_P(Relayed, WhoDoesNotAnswerAtItsAddressIsReachedByItsCallersUntilItDoes) {
     EXPECT_EQ(node(4).counters().peers, 1u);
 }
 
+// Only its caller names the identity of node 4, whose certificate is for another host.
+TEST_P(Relayed, WhoDoesNotAnswerAsTheLearntHostIsReachedByItsIdentity) {
+    peers_only_ = false;
+    signed_[4] = sign("n4", "node/4", "authority", 2, "DNS:other.invalid");
+    start(4);
+    GrpcOptions caller = as_node(3);
+    caller.peer_identities[at(4)] = "node/4";
+    expect_peers(*chain_[3].emplace(town_, NodeId{3}, std::vector<NodeId>{{4}}, caller).node,
+                 {{4}});
+    start(2);
+    start(1);
+    commit_all();
+    EXPECT_EQ(chain_[4]->balance(), 1);
+    EXPECT_TRUE(chain_[1]->has_noticed("node 4.1 is reached via:"));
+}
+
 // The coordinator hears of 4 only with the vote of 3, in a session that is relayed itself.
 TEST_P(Relayed, ARelayedSessionCarriesAnother) {
     start_all();

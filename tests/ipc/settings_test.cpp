@@ -77,6 +77,14 @@ TEST_P(Settings, AFurtherPortDoesNotExposeThePlainTextServices) {
     }).join();
 }
 
+TEST_P(Settings, WithoutCertificatesGrpcItselfCarriesNoOrder) {
+    const Branch server(town_, {2}, {});
+    v1::Obeyed answer;
+    ASSERT_TRUE(ask_for_counters(at(2), answer).ok());
+    EXPECT_EQ(answer.error(), static_cast<int>(Errc::permission));
+    EXPECT_TRUE(log_test::contains(answer.text(), "cannot tell which user")) << answer.text();
+}
+
 TEST_P(Settings, PlainTextIsForLocalCallers) {
     const auto trust = must(ipc::Trust::make({.plain_text = true}));
     for (const char* local : {"unix:", "ipv4:127.0.0.1:5", "ipv6:[::1]:5", "ipv6:%5B::1%5D:5"})

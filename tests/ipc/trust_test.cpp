@@ -153,6 +153,19 @@ TEST_P(Trust, OnlyTheExpectedIdentityMayAnswer) {
     EXPECT_EQ(code_of(expecting("2")), Errc::invalid_argument);
 }
 
+TEST_P(Trust, OnlyTheExpectedHostMayAnswer) {
+    const Branch server(
+        town_, {2}, {},
+        {.certificates = sign("server", "node/2", "authority", 2, "DNS:other.invalid")});
+    const auto from = client_with(sign("client", "client"));
+    EXPECT_TRUE(soon([&] {
+        const Result<void> found = from->wait_for(at(2), {});
+        return !found && log_test::contains(found.error().message, "does not name the host");
+    }));
+    // A gRPC call without a transaction needs no session.
+    EXPECT_EQ(add(*from, at(2), 5).error_code(), grpc::StatusCode::UNAVAILABLE);
+}
+
 TEST_P(Trust, ARevokedCertificateIsRefusedAtBothEnds) {
     const Certificates stolen = sign("stolen", "client"), files = sign("server", "node/2");
     revoke("stolen");

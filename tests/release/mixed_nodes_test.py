@@ -138,10 +138,14 @@ class MixedOverTheDirectLink(NodesTest):
     def test_an_old_coordinator_is_upgraded_while_its_participant_is_in_doubt(self):
         self.replace_both_while_in_doubt("new", "old")
 
-    def test_an_old_operator_asks_a_new_node(self):
-        self.serve(CONFIG.replace("unix:9", "tcp://127.0.0.1:0"))
-        subprocess.run([RELEASED["program"], "txn", "list", "--node", self.served["address"],
-                        "--plain-text"], check=True)
+    def test_an_old_operator_asks_a_new_node_only_where_the_kernel_names_the_user(self):
+        for listen, said in (("ipc://9", b"no matching transactions"),
+                             ("tcp://127.0.0.1:0", b"cannot tell which user")):
+            node = self.serve(CONFIG.replace("unix:9", listen))
+            done = subprocess.run([RELEASED["program"], "txn", "list", "--node",
+                                   self.served["address"], "--plain-text"], capture_output=True)
+            self.assertIn(said, done.stderr)
+            self.kill(node)
 
 
 if __name__ == "__main__":

@@ -15,12 +15,20 @@ namespace {
 
 using BioChain = std::unique_ptr<BIO, void (*)(BIO*)>;
 
-// The value only times a warning, so any certificate of etcd's authority will do.
-BioChain unconnected_chain(const Certificates& files) {
+// The endpoint has the form host:port.
+bool require_host(X509_VERIFY_PARAM* rules, const std::string& endpoint) {
+    std::string host = endpoint.substr(0, endpoint.rfind(':'));
+    if (host.starts_with('[')) host = host.substr(1, host.size() - 2);
+    return X509_VERIFY_PARAM_set1_ip_asc(rules, host.c_str()) == 1 ||
+           X509_VERIFY_PARAM_set1_host(rules, host.c_str(), host.size()) == 1;
+}
+
+BioChain unconnected_chain(const std::string& endpoint, const Certificates& files) {
     if (files.authority.empty()) return {BIO_new(BIO_s_connect()), BIO_free_all};
     const std::unique_ptr<SSL_CTX, void (*)(SSL_CTX*)> tls(SSL_CTX_new(TLS_client_method()),
                                                            SSL_CTX_free);
-    if (!tls) return {nullptr, BIO_free_all};
+    if (!tls || !require_host(SSL_CTX_get0_param(tls.get()), endpoint))
+        return {nullptr, BIO_free_all};
     SSL_CTX_set_default_passwd_cb(tls.get(), [](char*, int, int, void*) { return -1; });
     SSL_CTX_set_verify(tls.get(), SSL_VERIFY_PEER, nullptr);
     SSL_CTX_load_verify_file(tls.get(), files.authority.c_str());
@@ -59,7 +67,7 @@ std::string read_metrics_page(BIO* chain, const std::string& endpoint) {
 std::optional<int64_t> read_etcd_quota(const std::string& endpoint, const Certificates& files) {
     constexpr std::string_view kMetric = "\netcd_server_quota_backend_bytes ";
     std::string page;
-    if (const BioChain chain = unconnected_chain(files))
+    if (const BioChain chain = unconnected_chain(endpoint, files))
         page = read_metrics_page(chain.get(), endpoint);
     ERR_clear_error();
     const size_t begin = page.find(kMetric);

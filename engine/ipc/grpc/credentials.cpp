@@ -6,6 +6,9 @@
 #include <grpcpp/security/tls_certificate_verifier.h>
 #include <grpcpp/security/tls_credentials_options.h>
 
+#include "ipc/session/address.hpp"
+#include "ipc/tls/server_check.hpp"
+
 namespace cinnabar::ipc {
 
 namespace {
@@ -17,26 +20,35 @@ constexpr unsigned kReadAgainSeconds = 1;
 // Checks a certificate that the authority has signed.
 class PeerVerifier final : public tls::ExternalCertificateVerifier {
   public:
-    PeerVerifier(std::string name, std::shared_ptr<const Revocations> revocations)
-        : name_(std::move(name)), revocations_(std::move(revocations)) {}
+    // `server_name` is as for check_server(). Without it, the other end is a client.
+    PeerVerifier(std::optional<std::string> server_name,
+                 std::shared_ptr<const Revocations> revocations)
+        : server_name_(std::move(server_name)), revocations_(std::move(revocations)) {}
 
     bool Verify(tls::TlsCustomVerificationCheckRequest* request,
                 std::function<void(grpc::Status)> /*later*/, grpc::Status* verdict) override {
-        Identity other;
-        for (const grpc::string_ref& uri : request->uri_names())
-            other.emplace_back(uri.data(), uri.size());
-        if (const std::string wrong = mismatch_of(other, name_); !wrong.empty())
-            *verdict = {grpc::StatusCode::UNAUTHENTICATED, wrong};
-        for (const grpc::string_ref& pem : {request->peer_cert(), request->peer_cert_full_chain()})
-            for (const auto& certificate : parse_certificates({pem.begin(), pem.end()}))
-                if (revocations_->contains(*certificate))
-                    *verdict = {grpc::StatusCode::UNAUTHENTICATED, "its certificate is revoked"};
+        if (const Result<void> accepted = check(*request); !accepted)
+            *verdict = {grpc::StatusCode::UNAUTHENTICATED, accepted.error().message};
         return true;  // The verdict is ready.
     }
     void Cancel(tls::TlsCustomVerificationCheckRequest* /*request*/) override {}
 
   private:
-    const std::string name_;
+    // gRPC's own verifier of host names is not used. It would accept a common name, and compares IP
+    // addresses as text, so the links would differ.
+    Result<void> check(const tls::TlsCustomVerificationCheckRequest& request) const {
+        const auto text = [](grpc::string_ref part) {
+            return std::string(part.begin(), part.end());
+        };
+        // At a server, the full chain lacks the client's own certificate.
+        const CertificateList chain = parse_certificates(text(request.peer_cert()) + "\n" +
+                                                         text(request.peer_cert_full_chain()));
+        if (chain.empty()) return fail(Errc::permission, "its certificate cannot be read");
+        if (auto valid = revocations_->check(chain); !valid || !server_name_) return valid;
+        return check_server(*chain.front(), *server_name_, text(request.target_name()));
+    }
+
+    const std::optional<std::string> server_name_;
     const std::shared_ptr<const Revocations> revocations_;
 };
 
@@ -73,6 +85,12 @@ Identity identity_of(const grpc::AuthContext* other) {
     return identity;
 }
 
+// Newer versions of gRPC take the path of a Unix socket for its host.
+void name_host(const std::string& address, grpc::ChannelArguments& arguments) {
+    if (is_grpc_unix_socket(address))
+        arguments.SetString(GRPC_ARG_DEFAULT_AUTHORITY, kHostOfUnixSockets);
+}
+
 Credentials::Credentials(const Trust& trust) {
     if (trust.is_plain()) return;
     const Certificates& files = trust.watcher().validated();
@@ -94,17 +112,17 @@ std::shared_ptr<grpc::ServerCredentials> Credentials::for_server() const {
     if (!provider_) return grpc::InsecureServerCredentials();
     auto serving = options_with<tls::TlsServerCredentialsOptions>(provider_);
     serving.set_cert_request_type(GRPC_SSL_REQUEST_AND_REQUIRE_CLIENT_CERTIFICATE_AND_VERIFY);
-    demand_certificate(serving, "");
+    demand_certificate(serving, std::nullopt);
     return tls::TlsServerCredentials(serving);
 }
 
-// The identity is in the certificate, not in the address.
-void Credentials::demand_certificate(tls::TlsCredentialsOptions& options,
-                                     [[maybe_unused]] const std::string& name) const {
+void Credentials::demand_certificate(
+    tls::TlsCredentialsOptions& options,
+    [[maybe_unused]] const std::optional<std::string>& server_name) const {
     use_provider(options, provider_);
 #ifndef __clang_analyzer__  // It takes the verifier, which gRPC's core deletes, for a leak.
     options.set_certificate_verifier(
-        tls::ExternalCertificateVerifier::Create<PeerVerifier>(name, revocations_));
+        tls::ExternalCertificateVerifier::Create<PeerVerifier>(server_name, revocations_));
 #endif
 }
 

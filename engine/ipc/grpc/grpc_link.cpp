@@ -83,17 +83,18 @@ GrpcEndpoint::GrpcEndpoint(const RpcOptions& options, GrpcHost& host, const Trus
         std::vector<std::unique_ptr<grpc::experimental::ClientInterceptorFactoryInterface>> tagging;
         tagging.push_back(calls_.client_side(address));
         channels_[address] = grpc::experimental::CreateCustomChannelWithInterceptors(
-            with_absolute_path(address, folder_), credentials_at(address), arguments(),
+            with_absolute_path(address, folder_), credentials_at(address), arguments_for(address),
             std::move(tagging));
     }
 }
 
-grpc::ChannelArguments GrpcEndpoint::arguments() const {
+grpc::ChannelArguments GrpcEndpoint::arguments_for(const std::string& address) const {
     grpc::ChannelArguments arguments;
     for (const auto& [name, value] : kArguments) arguments.SetInt(name, value);
     // Its calls and sessions share connections, and those of other nodes of the process do not.
     arguments.SetString("cinnabar.node", name_);
     if (add_arguments_) add_arguments_(arguments);  // Of two values, gRPC takes the first.
+    name_host(address, arguments);
     return arguments;
 }
 
@@ -105,7 +106,7 @@ std::shared_ptr<grpc::ChannelCredentials> GrpcEndpoint::credentials_at(
 
 std::unique_ptr<Dialer> GrpcEndpoint::dialer(const std::string& address) const {
     return make_dialer(grpc::CreateCustomChannel(with_absolute_path(address, folder_),
-                                                 credentials_at(address), arguments()));
+                                                 credentials_at(address), arguments_for(address)));
 }
 
 std::shared_ptr<grpc::Channel> GrpcEndpoint::channel(const std::string& address) const {

@@ -35,7 +35,7 @@ class GrpcEndpoint final : public GrpcLink {
     void stop_serving(std::chrono::seconds grace) override;
 
   private:
-    grpc::ChannelArguments arguments() const;
+    grpc::ChannelArguments arguments_for(const std::string& address) const;
     std::shared_ptr<grpc::ChannelCredentials> credentials_at(const std::string& address) const;
 
     GrpcHost& host_;

@@ -3,7 +3,7 @@
 #include "ipc/grpc/credentials.hpp"
 #include "ipc/headroom.hpp"
 #include "ipc/operator.grpc.pb.h"
-#include "ipc/session/remote_orders.hpp"
+#include "ipc/session/encoded_order.hpp"
 
 namespace cinnabar::ipc {
 
@@ -15,6 +15,7 @@ Result<std::string> send_grpc_order(const std::string& address, const std::strin
     grpc::ChannelArguments arguments;
     arguments.SetMaxReceiveMessageSize(-1);  // a list is as long as it is
     arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
+    name_host(address, arguments);
     const auto stub = v1::Operator::NewStub(
         grpc::CreateCustomChannel(address, credentials.for_channels(name), arguments));
     grpc::ClientContext context;

@@ -9,7 +9,7 @@
 
 namespace cinnabar::ipc {
 
-// `trust` has accepted the address. `name` is the identity that must answer, as in mismatch_of().
+// `trust` has accepted the address. `name` is as for check_server().
 // Errors: as obey(); permission; unavailable (no answer: the order may have been obeyed or not).
 Result<std::string> send_grpc_order(const std::string& address, const std::string& name,
                                     const Trust& trust, const Order& order,

@@ -31,4 +31,17 @@ void SocketCarrier::shut_down(const std::string& /*why*/) {
     ::shutdown(socket_.get(), SHUT_RDWR);
 }
 
+// SO_PEERCRED also succeeds for other sockets, with values that mean nothing.
+std::optional<uid_t> SocketCarrier::other_user() const {
+    const auto read_option = [this](int option, auto& value) {
+        socklen_t size = sizeof value;
+        return ::getsockopt(socket_.get(), SOL_SOCKET, option, &value, &size) == 0;
+    };
+    int domain = AF_UNSPEC;
+    ucred other = {};
+    if (read_option(SO_DOMAIN, domain) && domain == AF_UNIX && read_option(SO_PEERCRED, other))
+        return other.uid;
+    return {};
+}
+
 }  // namespace cinnabar::ipc

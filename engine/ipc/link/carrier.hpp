@@ -4,6 +4,7 @@
 
 #include <unistd.h>
 
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -33,6 +34,8 @@ class Carrier {
     virtual Result<size_t> receive(std::span<char> buffer) = 0;
     // Ends it for both sides, and wakes a thread that waits for the descriptor.
     virtual void shut_down(const std::string& why) = 0;
+    // As Session::other_user.
+    virtual std::optional<uid_t> other_user() const { return {}; }
 };
 
 class SocketCarrier final : public Carrier {
@@ -43,6 +46,7 @@ class SocketCarrier final : public Carrier {
     size_t send(std::string_view bytes) override;
     Result<size_t> receive(std::span<char> buffer) override;
     void shut_down(const std::string& why) override;
+    std::optional<uid_t> other_user() const override;
 
   private:
     const os::Descriptor socket_;

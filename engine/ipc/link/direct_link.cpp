@@ -22,6 +22,7 @@
 #include "ipc/link/socket_file.hpp"
 #include "ipc/link/ucx_control.hpp"
 #include "ipc/session/address.hpp"
+#include "ipc/tls/server_check.hpp"
 #include "os/thread.hpp"
 
 namespace cinnabar::ipc {
@@ -40,6 +41,12 @@ Endpoints literal_endpoints(const DirectAddress& address) {
     const asio::ip::address number = asio::ip::make_address(address.host, is_name);
     if (is_name) return {};
     return {asio::ip::tcp::endpoint(number, address.port)};
+}
+
+// The name is abstract, so the socket has no file, and ends with its process.
+DirectAddress order_socket_address(const std::string& name) {
+    constexpr size_t kNameBytesMax = 64;
+    return {'\0' + ("cinnabar-orders-" + name.substr(0, kNameBytesMax)), {}};
 }
 
 // It may block for long.
@@ -142,13 +149,15 @@ class DirectLink::Parts {
 
     std::shared_ptr<Session> open(const std::string& address, const std::string& name,
                                   Session::Hearer& hearer) {
-        const auto verify = [&trust = trust_, address, name](const Identity& other) {
-            return trust.check_peer(other, address, name);
+        const DirectAddress parsed = parse_direct(with_absolute_path(address, folder_)).value();
+        const std::string host = parsed.path.empty() ? parsed.host : kHostOfUnixSockets;
+        const auto verify = [&trust = trust_, address, name, host](X509& certificate) {
+            const std::string configured = trust.expected_at(address);
+            return check_server(certificate, configured.empty() ? name : configured, host);
         };
         const PacketStream::Options options{Side::opens, seals_, 0, verify};
         auto session = make_connection(hearer, options, nullptr);
-        asio::post(context_, [this, session, options, address] {
-            const DirectAddress parsed = parse_direct(with_absolute_path(address, folder_)).value();
+        asio::post(context_, [this, session, options, address, parsed] {
             if (!is_ucx(address)) return resolve(session, parsed);
             const auto context = ucx();
             if (!context) return session->end(context.error().message);
@@ -160,6 +169,13 @@ class DirectLink::Parts {
         return session;
     }
 
+    std::shared_ptr<Session> open_order_socket(const std::string& name, Session::Hearer& hearer) {
+        auto session = make_connection(hearer, {Side::opens, seals_}, nullptr);
+        asio::post(context_,
+                   [this, session, name] { resolve(session, order_socket_address(name)); });
+        return session;
+    }
+
     // Throws std::system_error.
     int listen(const DirectAddress& address, const Reception& reception) {
         const auto bound = std::make_shared<Acceptors>();
@@ -167,6 +183,8 @@ class DirectLink::Parts {
         int port = 0;
         if (address.path.empty()) {
             port = bind_all(address, add, *bound);
+        } else if (const bool is_abstract = address.path.front() == '\0'; is_abstract) {
+            add().bind(literal_endpoints(address).front());
         } else {
             clear_socket_path(address.path);
             add().bind(literal_endpoints(address).front());
@@ -235,11 +253,8 @@ class DirectLink::Parts {
 
     std::shared_ptr<Connection> begin_accepted(Session::Hearer& hearer,
                                                const Reception& reception) {
-        const auto verify = [&trust = trust_](const Identity& other) {
-            return trust.check_peer(other);
-        };
-        auto connection = make_connection(
-            hearer, {Side::answers, seals_, kFirstPacketBytesMax, verify}, reception.on_refusal);
+        auto connection = make_connection(hearer, {Side::answers, seals_, kFirstPacketBytesMax},
+                                          reception.on_refusal);
         hearer.hear_begin(connection);
         return connection;
     }
@@ -372,6 +387,22 @@ Result<int> DirectLink::listen(const std::string& address, Session::Hearer& hear
         return fail(Errc::io, "cannot serve at " + address + ": " +
                                   (is_in_use ? "the address is in use" : error.code().message()));
     }
+}
+
+Result<void> DirectLink::listen_for_orders(const std::string& name, Session::Hearer& hearer,
+                                           const std::function<void(const Error&)>& on_refusal) {
+    try {
+        parts_->listen(order_socket_address(name), {hearer, on_refusal, nullptr});
+        return {};
+    } catch (const std::system_error& error) {
+        return fail(os::system_error(
+            error.code().value(), "open the Unix socket that operators need without certificates"));
+    }
+}
+
+std::shared_ptr<Session> DirectLink::open_order_socket(const std::string& name,
+                                                       Session::Hearer& hearer) {
+    return parts_->open_order_socket(name, hearer);
 }
 
 }  // namespace cinnabar::ipc

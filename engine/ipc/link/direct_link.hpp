@@ -29,7 +29,8 @@ class DirectLink {
     const std::shared_ptr<Rounds>& rounds() const;
     // UCX is loaded by this call, or for the first ucx:// address. Errors: as UcxContext::open.
     Result<void> check_ucx();
-    // The address has passed Trust::check_address. `name` is as for Trust::check_peer.
+    // The address has passed Trust::check_address. `name` is as for check_server(), and
+    // applies unless the Trust expects an identity at the address.
     std::unique_ptr<Dialer> dialer(const std::string& address, const std::string& name = {});
     // Returns a session that ends at once, for this reason.
     std::shared_ptr<Session> failed_session(Session::Hearer& hearer, const std::string& why);
@@ -38,6 +39,11 @@ class DirectLink {
     // check_ucx().
     Result<int> listen(const std::string& address, Session::Hearer& hearer,
                        const std::function<void(const Error&)>& on_refusal);
+    // The two ends of the order socket with this name (session/order_server.hpp). Errors: those of
+    // os::system_error.
+    Result<void> listen_for_orders(const std::string& name, Session::Hearer& hearer,
+                                   const std::function<void(const Error&)>& on_refusal);
+    std::shared_ptr<Session> open_order_socket(const std::string& name, Session::Hearer& hearer);
 
   private:
     class Parts;

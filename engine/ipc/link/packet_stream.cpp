@@ -55,13 +55,18 @@ Result<void> PacketStream::pass_through_tls(std::string_view received, std::stri
     if (!is_verified_) {
         if (auto done = turn({}, std::exchange(received, {})); !done) return done;
         if (!seal_->is_established()) return {};
-        if (options_.verify)
-            if (auto accepted = options_.verify(other()); !accepted) return accepted;
+        if (auto accepted = check_other_end(*seal_); !accepted) return accepted;
         is_verified_ = true;
     }
     Result<void> done = turn(unsent_, received);
     unsent_.clear();
     return done;
+}
+
+Result<void> PacketStream::check_other_end(const Seal& seal) const {
+    if (auto valid = seal.check_not_revoked(); !valid) return valid;
+    if (seal.other().empty()) return fail(Errc::permission, "its certificate has no URI");
+    return options_.verify ? options_.verify(*seal.certificate()) : Result<void>();
 }
 
 Result<Packets> PacketStream::take_whole_packets(std::string_view& rest) {

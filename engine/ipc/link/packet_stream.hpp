@@ -23,8 +23,9 @@ class PacketStream {
         std::shared_ptr<Seals> seals = {};  // It is null for plain text.
         // The limit for the first two packets of the side that opens, which may be any program.
         uint32_t first_bytes_max = 0;
-        // It may refuse the other end, before a packet has passed in either direction.
-        std::function<Result<void>(const Identity&)> verify = {};
+        // It may refuse the other end's certificate, before a packet has passed in either
+        // direction. One that is revoked or has no URI is refused without it.
+        std::function<Result<void>(X509&)> verify = {};
     };
 
     explicit PacketStream(Options options) : options_(std::move(options)) {}
@@ -48,6 +49,7 @@ class PacketStream {
 
   private:
     Result<void> pass_through_tls(std::string_view received, std::string& out);
+    Result<void> check_other_end(const Seal& seal) const;
     Result<Packets> take_whole_packets(std::string_view& rest);
 
     const Options options_;

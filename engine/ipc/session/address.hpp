@@ -21,6 +21,9 @@ inline bool is_ucx(std::string_view address) {
 inline bool is_direct(std::string_view address) {
     return address.starts_with(kTcpScheme) || address.starts_with(kUnixScheme) || is_ucx(address);
 }
+inline bool is_grpc_unix_socket(std::string_view address) {
+    return address.starts_with("unix:") || address.starts_with("unix-abstract:");
+}
 
 // It has a path, or else a host and a port.
 struct DirectAddress {

@@ -151,6 +151,7 @@ Result<void> obey_into(Node& node, const Order& order, JsonObject& answer) {
             return fail(Errc::invalid_argument, "'" + order.subject + "' is not a node number");
         case remove_service: return node.remove_service(order.subject);
         case drain: return node.drain({});
+        case open_socket: break;
     }
     return fail(Errc::unsupported_version,
                 "the node does not support this command: it runs an older version than the client");

@@ -21,7 +21,8 @@ struct Order {
         forget = 6,
         write_off = 7,
         remove_service = 8,
-        drain = 9,  // does not wait: timed_out, as long as something is left
+        drain = 9,         // does not wait: timed_out, as long as something is left
+        open_socket = 10,  // Any user may ask. OrderServer answers with the name of its socket.
     };
     Verb verb = Verb::counters;
     std::string subject = {};  // a Tid, a node or a service

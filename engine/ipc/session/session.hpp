@@ -3,10 +3,13 @@
 // into a packet, so the sender and the hearer tell it what it needs to know.
 #pragma once
 
+#include <sys/types.h>
+
 #include <atomic>
 #include <chrono>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -83,6 +86,8 @@ class Session {
     virtual SessionThreads* threads() { return nullptr; }
     // Who the other side is, as far as it was proved. When something was heard.
     virtual Identity other() const = 0;
+    // The user of the other side's process. The kernel names it only for a Unix socket.
+    virtual std::optional<uid_t> other_user() const { return {}; }
     // The other side hears why, if it has opened the session, and nothing is on its way to it.
     virtual void end(const std::string& why) = 0;
     // Ends it behind what was sent, if the other side takes that.

@@ -1,7 +1,6 @@
 #include "ipc/tls/certificate_watcher.hpp"
 
 #include <fcntl.h>
-#include <openssl/x509.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 
@@ -15,20 +14,6 @@
 #include "os/thread.hpp"
 
 namespace cinnabar::ipc {
-
-void Revocations::set(RevocationLists lists) {
-    const std::lock_guard lock(mutex_);
-    lists_ = std::move(lists);
-}
-
-// The lookup compares the issuer and the serial number.
-bool Revocations::contains(X509& certificate) const {
-    const std::lock_guard lock(mutex_);
-    return std::ranges::any_of(lists_, [&](const auto& list) {
-        X509_REVOKED* entry = nullptr;
-        return X509_CRL_get0_by_cert(list.get(), &entry, &certificate) == 1;
-    });
-}
 
 // gRPC reads the key and the chain separately, and tries again if the modification time changes.
 Result<void> CertificateWatcher::Copy::replace(const std::string& wanted) {

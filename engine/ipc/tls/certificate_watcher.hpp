@@ -14,20 +14,10 @@
 #include <thread>
 
 #include "ipc/tls/pem_files.hpp"
+#include "ipc/tls/revocations.hpp"
 #include "os/file.hpp"
 
 namespace cinnabar::ipc {
-
-// gRPC's verifiers share this object, and may outlive the watcher.
-class Revocations {
-  public:
-    void set(RevocationLists lists);
-    bool contains(X509& certificate) const;
-
-  private:
-    mutable std::mutex mutex_;
-    RevocationLists lists_;
-};
 
 class CertificateWatcher {
   public:

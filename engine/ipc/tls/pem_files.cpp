@@ -12,6 +12,7 @@
 #include <filesystem>
 #include <system_error>
 
+#include "ipc/tls/revocations.hpp"
 #include "os/file.hpp"
 
 namespace cinnabar::ipc {
@@ -193,6 +194,10 @@ Result<PemFiles> read_pem_files(const Certificates& files, const std::string& re
                              : read_pem(revocation_list, "a certificate revocation list",
                                         PEM_read_bio_X509_CRL, X509_CRL_free);
     if (!revoked) return fail(revoked.error());
+    CertificateList signers = *authority;
+    signers.insert(signers.end(), chain->begin() + 1, chain->end());
+    if (auto valid = check_revocation_lists(revocation_list, *revoked, signers); !valid)
+        return fail(valid.error());
     return PemFiles{write_pem(*authority),
                     write_pem(*chain, key->front().get()),
                     identity_of(*chain->front()),

@@ -39,7 +39,8 @@ Certificates with_absolute_paths(const Certificates& files);
 
 // `revocation_list` may be empty. Every error names the file. Errors: not_found (it cannot be
 // read); invalid_argument (it is not wholly PEM of its kind, or is over 16 MiB); permission (the
-// certificate is not valid now, is too weak for TLS, or does not match the key).
+// certificate is not valid now, is too weak for TLS, or does not match the key; a revocation list
+// is not valid now, or no CA in the other files has signed it).
 Result<PemFiles> read_pem_files(const Certificates& files, const std::string& revocation_list);
 // Reads only the CA certificates, for a client that has no certificate of its own. Errors: as
 // above.

@@ -2,6 +2,8 @@
 
 #include <openssl/err.h>
 
+#include "base/check.hpp"
+
 namespace cinnabar::ipc {
 
 namespace {
@@ -87,12 +89,25 @@ std::string Seal::take_output() {
     return bytes;
 }
 
+X509* Seal::certificate() const {
+    return SSL_get0_peer_certificate(tls_.get());
+}
+
 Identity Seal::other() const {
-    const STACK_OF(X509)* const chain = SSL_get0_verified_chain(tls_.get());
-    for (int i = 0; revocations_ && i < sk_X509_num(chain); ++i)
-        if (revocations_->contains(*sk_X509_value(chain, i))) return {};
-    const X509* const certificate = SSL_get0_peer_certificate(tls_.get());
-    return certificate != nullptr ? identity_of(*certificate) : Identity{};
+    return certificate() != nullptr ? identity_of(*certificate()) : Identity{};
+}
+
+Result<void> Seal::check_not_revoked() const {
+    CNB_CHECK(is_established());
+    if (!revocations_) return {};
+    const STACK_OF(X509)* const verified = SSL_get0_verified_chain(tls_.get());
+    CertificateList chain;
+    for (int i = 0; i < sk_X509_num(verified); ++i) {
+        X509* const link = sk_X509_value(verified, i);
+        X509_up_ref(link);
+        chain.emplace_back(link, X509_free);
+    }
+    return revocations_->check(chain);
 }
 
 }  // namespace cinnabar::ipc

@@ -28,8 +28,11 @@ class Seal {
     bool is_established() const { return SSL_is_init_finished(tls_.get()) == 1; }
     // After an error, this returns the alert that tells the other end why.
     std::string take_output();
-    // When something was heard. It is empty if the certificate is revoked.
+    // The other end's certificate and its identity. They are null and empty until it has shown one.
+    X509* certificate() const;
     Identity other() const;
+    // The handshake must be over. Errors: as Revocations::check.
+    Result<void> check_not_revoked() const;
 
   private:
     friend class Seals;

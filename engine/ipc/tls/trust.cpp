@@ -63,7 +63,7 @@ NodeLife life_of(const Identity& client, uint64_t salt) {
 
 // The resolver would take the number modulo 65536. A list has a port in each entry.
 bool has_port_out_of_range(const std::string& address) {
-    if (address.starts_with("unix:") || address.starts_with("unix-abstract:")) return false;
+    if (is_grpc_unix_socket(address)) return false;
     std::istringstream entries(address);
     for (std::string entry; std::getline(entries, entry, ',');) {
         const size_t colon = entry.rfind(':');
@@ -92,8 +92,7 @@ Result<void> check_peer_options(const GrpcOptions& options) {
 
 // The whole host: "127.example.org" is none of these, nor is a list.
 bool is_of_this_machine(std::string_view address) {
-    if (address.starts_with("unix:") || address.starts_with("unix-abstract:")) return true;
-    if (address.starts_with(kUnixScheme)) return true;
+    if (is_grpc_unix_socket(address) || address.starts_with(kUnixScheme)) return true;
     if (address.find(',') != std::string_view::npos) return false;
     if (address.starts_with(kTcpScheme))
         address.remove_prefix(kTcpScheme.size());
@@ -108,6 +107,10 @@ bool is_of_this_machine(std::string_view address) {
 std::string mismatch_of(const Identity& identity, const std::string& name) {
     if (name.empty() || !find_uri(identity, name).empty()) return {};
     return "its certificate " + is_not(identity, name);
+}
+
+bool is_operator(const Identity& identity) {
+    return has_name(identity, "operator");
 }
 
 Result<Trust> Trust::make(const GrpcOptions& options, CertificateWatcher::Notify notify) {
@@ -194,19 +197,6 @@ bool Trust::may_be(const Identity& other, NodeId node) const {
     if (is_plain()) return true;
     const std::string name = name_in_certificate(node);
     return node.has_log() ? has_name(other, name) : !find_uri(other, name).empty();
-}
-
-Result<void> Trust::check_peer(const Identity& other, const std::string& address,
-                               const std::string& name) const {
-    if (other.empty()) return fail(Errc::permission, "its certificate is revoked, or has no URI");
-    const std::string configured = expected_at(address);
-    const std::string wrong = mismatch_of(other, configured.empty() ? name : configured);
-    if (wrong.empty()) return {};
-    return fail(Errc::permission, wrong);
-}
-
-bool Trust::is_operator(const Identity& other) const {
-    return is_plain() || has_name(other, "operator");
 }
 
 uint64_t proof_of_key(uint64_t key, NodeId sender) {

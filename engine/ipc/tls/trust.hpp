@@ -41,6 +41,7 @@ bool is_of_this_machine(std::string_view address);
 // Returns why the identity is not the URI "cinnabar://" + `name`, nor one below that ("node" takes
 // "node/3"), or else an empty text. An empty name accepts any.
 std::string mismatch_of(const Identity& identity, const std::string& name);
+bool is_operator(const Identity& identity);
 
 class Trust {
   public:
@@ -61,18 +62,13 @@ class Trust {
     // Returns the name that the options expect at this address, or an empty one.
     std::string expected_at(const std::string& address) const;
 
-    // Changes that name. An empty one accepts any node. Errors: invalid_argument.
+    // Changes that name. With an empty one, only the host is checked. Errors: invalid_argument.
     Result<void> expect_at(const std::string& address, const std::string& name) const;
 
     // May the other end of a session speak for this life?
     bool is(const Identity& other, const NodeLife& life, uint64_t salt) const;
     // Of a call, which has no salt: that it knows the name of the session tells the rest.
     bool may_be(const Identity& other, NodeId node) const;
-    // For a connection that TLS has accepted, and that this side may have opened to `address`.
-    // `name`, if given, is expected unless the options name an identity there. Errors: permission.
-    Result<void> check_peer(const Identity& other, const std::string& address = {},
-                            const std::string& name = {}) const;
-    bool is_operator(const Identity& other) const;
     // The program may serve further ports. `caller` is what ServerContext::peer() returns.
     // Errors: permission (plain text, and the caller is not on a loopback address or unix socket).
     Result<void> check_caller(std::string caller) const;

@@ -122,7 +122,8 @@ TEST_P(Links, EveryRefusalStatesItsReason) {
 TEST_P(Links, AStarServesOnEveryInterface) {
     std::thread([&] {
         if (!enter_private_network("192.0.2.1")) GTEST_SKIP() << "no network namespace";
-        const auto server = client_of("", {.certificates = sign("server", "client")});
+        const auto server = client_of(
+            "", {.certificates = sign("server", "client", "authority", 2, "IP:192.0.2.1")});
         const RpcOptions client{.certificates = sign("client", "client")};
         must(server->serve("tcp://*:7000"));
         EXPECT_TRUE(reach("tcp://192.0.2.1:7000", client));

@@ -58,8 +58,15 @@ struct Target {
         const std::string& address = addresses.front();
         if (auto right = trust->check_address(address); !right) return fail(right.error());
         const auto send = ipc::is_direct(address) ? ipc::send_direct_order : ipc::send_grpc_order;
-        return send(address, expected.empty() ? "node" : expected, *trust, order,
-                    std::chrono::seconds(timeout_s));
+        const std::chrono::seconds time(timeout_s);
+        // Without certificates, the node must learn the user from a Unix socket of the direct link.
+        if (plain_text && !ipc::without_ucx(address).starts_with(ipc::kUnixScheme)) {
+            const auto socket = send(address, "", *trust, {Verb::open_socket}, time);
+            if (socket) return ipc::send_to_order_socket(address, *socket, *trust, order, time);
+            // A node of release 0.6.0 or earlier has no such socket.
+            if (socket.error().code != Errc::unsupported_version) return fail(socket.error());
+        }
+        return send(address, expected.empty() ? "node" : expected, *trust, order, time);
     }
 
     // The state of a running node is in its memory, so its pool is refused even for a query.
@@ -223,7 +230,7 @@ void add_target(CLI::App& app, Target& target) {
         ->type_name("ADDRESS")
         ->allow_extra_args(false);
     app.add_flag("--plain-text", target.plain_text,
-                 "Connect without TLS; only to a node on this machine");
+                 "Connect without TLS, to a node on this machine, as its user or root");
     app.add_option("--authority", target.certificates.authority,
                    "CA certificate that signs all nodes (PEM)")
         ->type_name("FILE");
@@ -235,7 +242,8 @@ void add_target(CLI::App& app, Target& target) {
         ->type_name("FILE");
     app.add_option(
            "--expect", target.expected,
-           "Identity that the node's certificate must have: node/9, client/NAME [node: any node]")
+           "Identity that the node's certificate must have: node/9, client/NAME [any node whose "
+           "certificate names the host]")
         ->type_name("NAME");
     app.add_option("--timeout", target.timeout_s, "How long to wait for the node [10]")
         ->check(number_between(1, 86'400))

@@ -28,7 +28,7 @@ std::atomic<uint64_t> failed_handshakes = 0;
 // Failed handshakes are logged once a second. Newer versions of gRPC give them the lowest severity.
 void log_grpc_line(std::string_view line, bool is_problem) {
     static std::atomic<std::time_t> last_logged = 0;
-    // Certificates name nodes, not hosts.
+    // The node makes its own check, and an expected identity replaces the host.
     if (line.starts_with("No match found for server name")) return;
     const bool is_handshake = line.starts_with("Handshake failed");
     failed_handshakes += is_handshake ? 1 : 0;

@@ -55,7 +55,8 @@ class GrpcNode {
   public:
     // Errors: as Node::open; invalid_argument (neither certificates nor plain text, or both; a file
     // is no PEM; plain text, and a peer is on another machine), not_found (a file of the
-    // certificates), permission (the certificate has expired, is not of the key, or names another).
+    // certificates), permission (the certificate has expired, is not of the key, or names another;
+    // a revocation list is not valid now, or is not signed by the authority).
     // With etcd, it waits for the cluster for its timeout, or for one attempt at each endpoint.
     // Further errors then: invalid_argument (an option of etcd; the pool has used etcd, and is
     // opened without it); replaced (etcd was wiped or restored, or is another cluster);

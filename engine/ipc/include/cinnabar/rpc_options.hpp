@@ -25,7 +25,8 @@ struct Certificates {
     std::string authority = {};  // of those who sign for all nodes
     // This process's, with the URI "cinnabar://node/3" for node 3, and "cinnabar://client/NAME" or
     // "cinnabar://client" for one without a log. It may speak for no other; a renewed one has the
-    // same URI. Operators have "cinnabar://operator".
+    // same URI. Operators have "cinnabar://operator". A server's certificate also names the hosts
+    // at which it is called, unless its callers name its identity (GrpcOptions::peer_identities).
     std::string certificate = {};
     std::string key = {};
 };
@@ -55,7 +56,9 @@ struct GrpcOptions {
     // as "host:port" and "unix:/path".
     std::vector<std::string> peers = {};
     std::optional<Certificates> certificates = {};
-    bool plain_text = false;  // between processes of this machine, which believe each other
+    // For processes of this machine, which believe each other. Only this process's user and root
+    // are operators.
+    bool plain_text = false;
     // It has a log and an address that stays, and comes back after a crash: so it may decide for
     // transactions of nodes that cannot. False: another one decides for its own, too.
     bool can_coordinate = true;
@@ -69,10 +72,13 @@ struct GrpcOptions {
     // Addresses that earlier lives have written down are still called: a voter may wait there.
     bool peers_only = false;
     // For addresses in `peers`, the identity that must answer there: "node/3" or "client/NAME".
-    // At other addresses, any certificate of the authority is accepted.
+    // At any other address, the server's certificate must name the address's host. That of a Unix
+    // socket is "localhost".
     std::map<std::string, std::string> peer_identities = {};
     // A PEM file of certificate revocation lists, which is reread with the certificates. New
-    // connections with a listed certificate are refused. Signatures and dates are not checked.
+    // connections with a listed certificate are refused. Each list must be valid now, and signed by
+    // a CA in `certificates`. If one expires, its CA's certificates are refused until it is
+    // renewed.
     std::string revocation_list = {};
     // Adds arguments to gRPC's channels, such as SetMaxReceiveMessageSize for replies over 4 MiB.
     // It cannot change those that the node sets (retries, keepalive, reconnection). Any thread.
