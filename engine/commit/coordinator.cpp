@@ -233,24 +233,28 @@ bool Coordinator::has_lost_volatile_state(const NodeLife& peer) const {
     });
 }
 
-// The shorter list is stored, so that a restart does not wait for the node again. A full log is
+// The shorter list is logged, so that a restart does not wait for the node again. A full log is
 // tolerated: the write-off has its own record, and at worst a restart resends the outcome.
-bool Coordinator::write_off(NodeId node, const NodeLife& coordinator, Outcome outcome,
-                            Lsn own_record, const Step& step) {
+bool Coordinator::write_off(NodeId node, Outcome outcome, Lsn own_record, const Step& step) {
     if (!remove_pending_ack(node)) return false;
+    keep_in_register_for(node);
     if (pending_acks_.empty())
         forget(own_record, step);
     else if (store_ == Store::log)
         step.out.append(Decided{step.tid, outcome, pending_acks_});
-    else if (store_ == Store::decision_register)
-        step.out.send(step.node.decision_register, Decide{step.tid, coordinator, pending_acks_},
-                      {});
     return true;
 }
 
 void Coordinator::write_off_all(Lsn own_record, const Step& step) {
+    for (const Debt& ack : pending_acks_) keep_in_register_for(ack.node.node);
     pending_acks_.clear();
     forget(own_record, step);
+}
+
+// A register knows of no write-off, and would tell the node "aborted" if it returned. A node
+// without a log does not believe that answer.
+void Coordinator::keep_in_register_for(NodeId node) {
+    if (store_ == Store::decision_register && node.has_log()) store_ = Store::register_for_good;
 }
 
 bool Coordinator::awaits_ack(const NodeLife& node) const {

@@ -40,8 +40,9 @@ struct Decision {
 
 class Coordinator {
   public:
-    // Where the list of pending acknowledgements survives a crash.
-    enum class Store : uint8_t { none, log, decision_register };
+    // Where the list of pending acknowledgements survives a crash. The register never drops a
+    // commit for which a node with a log was written off.
+    enum class Store : uint8_t { none, log, decision_register, register_for_good };
 
     // The state of phase one. If no member is set, votes of other nodes are outstanding.
     struct Poll {
@@ -114,8 +115,7 @@ class Coordinator {
     // Returns whether `peer` has restarted since it voted, and lost all that needed the outcome.
     bool has_lost_volatile_state(const NodeLife& peer) const;
     // An operator gives up on one node's acknowledgement. Returns false if that was not pending.
-    bool write_off(NodeId node, const NodeLife& coordinator, Outcome outcome, Lsn own_record,
-                   const Step& step);
+    bool write_off(NodeId node, Outcome outcome, Lsn own_record, const Step& step);
     void write_off_all(Lsn own_record, const Step& step);
 
     void dump_phase_one(JsonObject& json) const;
@@ -130,6 +130,7 @@ class Coordinator {
 
     bool awaits_ack(const NodeLife& node) const;
     bool remove_pending_ack(NodeId node);
+    void keep_in_register_for(NodeId node);
     void forget(Lsn own_record, const Step& step);
 
     SmallVector<Request, kUsualParticipants>

@@ -481,9 +481,7 @@ void Resolution::write_off(NodeId node, const Turn& step) {
         return on_answer(parts.roles.coordinator(), Answer::forgotten, step);
     }
     stop_awaiting_apply(node, step);
-    if (parts.coordinator.write_off(node, parts.roles.coordinator(), outcome(),
-                                    parts.participant.lsn(), step))
-        finish(step);
+    if (parts.coordinator.write_off(node, outcome(), parts.participant.lsn(), step)) finish(step);
 }
 
 }  // namespace cinnabar::commit

@@ -646,12 +646,14 @@ TEST_F(DecidingTest, AnOperatorDecidesForAllWhereTheRegisterIsGone) {
     }
 }
 
-TEST_F(DecidingTest, TheRegisterHearsWhoIsWrittenOff) {
+TEST_F(DecidingTest, TheRegisterKeepsACommitForANodeThatIsWrittenOff) {
     node.step(Received{kRegister, Ended{tid, Outcome::committed, {}, kHere}}, ears);
+    ears.sent.clear();
     node.step(WriteOff{kThere.node}, ears);
-    ASSERT_EQ(ears.sent.back().first, kRegister.node);
-    EXPECT_EQ(std::get<Decide>(ears.sent.back().second).owed,
-              (std::vector<Debt>{{kElsewhere, true}}));
+    node.step(Received{kElsewhere, Acknowledged{tid}}, ears);
+    node.step(Received{kRegister, Decide{tid, kHere, {{kThere, true}, {kElsewhere, true}}}}, ears);
+    EXPECT_TRUE(ears.sent.empty());
+    EXPECT_EQ(node.transactions().size(), 0u);
 }
 
 }  // namespace

@@ -96,18 +96,21 @@ TEST_F(CoordinatorTest, OnlyVolatileAndLoglessNodesAreGivenUp) {
     EXPECT_EQ(coordinator.count_retry(options), (std::vector<Debt>{{kLogless}}));
 }
 
-TEST_F(CoordinatorTest, AWriteOffUpdatesTheStoreThatHoldsTheCommit) {
+TEST_F(CoordinatorTest, AWriteOffUpdatesTheLogAndLeavesTheCommitInTheRegister) {
     options.decision_register = kDecisionRegister.node;
     Coordinator logging(acks, Coordinator::Store::log);
-    EXPECT_FALSE(logging.write_off(kLogless.node, kSelf, Outcome::committed, {}, step));
-    EXPECT_TRUE(logging.write_off(kThird.node, kSelf, Outcome::committed, {}, step));
+    EXPECT_FALSE(logging.write_off(kLogless.node, Outcome::committed, {}, step));
+    EXPECT_TRUE(logging.write_off(kThird.node, Outcome::committed, {}, step));
     EXPECT_EQ(effects(), Lines{logged(Decided{tid, Outcome::committed, {acks[0]}})});
 
     Coordinator registered(acks, Coordinator::Store::decision_register);
-    registered.write_off(kThird.node, kSelf, Outcome::committed, Lsn{7}, step);
+    registered.write_off(kThird.node, Outcome::committed, Lsn{7}, step);
     registered.write_off_all(Lsn{7}, step);
-    EXPECT_EQ(effects(), (Lines{sent(kDecisionRegister, Decide{tid, kSelf, {acks[0]}}),
-                                sent(kDecisionRegister, Acknowledged{tid}, Lsn{7})}));
+    Coordinator(acks, Coordinator::Store::decision_register).write_off_all(Lsn{7}, step);
+    EXPECT_EQ(effects(), Lines{});
+
+    Coordinator({{kLogless}}, Coordinator::Store::decision_register).write_off_all(Lsn{7}, step);
+    EXPECT_EQ(effects(), Lines{sent(kDecisionRegister, Acknowledged{tid}, Lsn{7})});
 }
 
 }  // namespace

@@ -8,6 +8,7 @@
 #include "cinnabar/copy.hpp"
 #include "etcd_server.hpp"
 #include "ipc/etcd/etcd_client.hpp"
+#include "ipc/etcd/etcd_quota.hpp"
 
 namespace cinnabar::ipc_test {
 namespace {
@@ -545,6 +546,40 @@ TEST_P(WithEtcd, BothSidesShowCertificates) {
     distrustful.certificates = etcd_->options().certificates;
     distrustful.certificates.authority = file_at("other.pem");
     expect_refusal(4, distrustful, Errc::unavailable, etcd_->endpoint(0));
+}
+
+TEST_P(WithEtcd, ACertificateForAnotherHostIsRefused) {
+    etcd_.emplace();
+    etcd_->require_tls(sign("etcd", "etcd,IP:" + etcd_->host()), sign("user", "node/1"));
+    etcd_->start_all();
+    EtcdOptions options = etcd_->options();
+    const auto reads_quota = [&] {
+        return ipc::read_etcd_quota(etcd_->endpoint(0), options.certificates).has_value();
+    };
+    EXPECT_TRUE(soon(reads_quota));
+    sign("etcd", "etcd");  // etcd reads its files for each connection.
+    EXPECT_FALSE(reads_quota());
+    options.timeout = milliseconds(300);
+    expect_refusal(4, options, Errc::unavailable, etcd_->endpoint(0));
+}
+
+// Node 3 has voted, and stops before the outcome. The coordinator is not there when it returns.
+TEST_P(WithEtcd, AForgottenNodeStillLearnsTheCommit) {
+    start_etcd();
+    start_nodes();
+    Transaction transaction = one_->node->node().begin();
+    prepare(*one_->node, transaction);
+    three_.reset();
+    ASSERT_TRUE(one_->has_noticed("lost node 3"));
+    must(transaction.commit());
+    must(one_->node->node().write_off({3}));
+    EXPECT_TRUE(is_soon_idle(one_->node->node()));
+    one_.reset();  // It sends its last deletions now.
+    one_ = branch(1, {}, etcd_->options());
+    EXPECT_TRUE(one_->node->node().transactions().empty());
+    one_.reset();
+    three_ = branch(3, {}, etcd_->options());
+    expect_settled(1);
 }
 
 TEST_P(WithEtcd, AForeignKeyIsLeftAlone) {

@@ -124,10 +124,7 @@ Result<void> Operations::resolve(const Tid& tid, Outcome outcome, const std::str
 
 Result<void> Operations::forget(const Tid& tid) {
     if (auto done = decide(tid, commit::Forget{tid}, {}); !done) return done;
-    to_.reporter.notice("an operator has forgotten transaction " + text_of(tid) +
-                        (to_.table.options().decision_register.value != 0
-                             ? "; from now on etcd reports it as aborted to a node in doubt"
-                             : ""));
+    to_.reporter.notice("an operator has forgotten transaction " + text_of(tid));
     return {};
 }
 
@@ -150,11 +147,6 @@ Result<void> Operations::write_off(NodeId node) {
                                     text_of(node) + ": free some space and try again");
     to_.transport.give_up(node);
     to_.reporter.notice("an operator has forgotten dead node " + text_of(node));
-    if (to_.table.options().decision_register.value != 0)
-        to_.reporter.alarm(
-            "etcd no longer has the commits that node " + text_of(node) +
-            " has not acknowledged, and would report them as aborted: if that node "
-            "returns, resolve its transactions with cinnabar txn --pool before it starts");
     return to_.log.make_durable();
 }
 
