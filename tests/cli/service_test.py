@@ -198,6 +198,16 @@ class Health(NodesTest):
         pathlib.Path("disk-hangs").unlink()
         self.assertEqual(node.wait(20), OK)
 
+    def test_a_commit_that_the_disk_has_not_taken_is_not_reported(self):
+        self.serve(DIRECT_CONFIG, **TROUBLED_DISK)
+        self.assertEqual(self.commit().wait(60), OK)
+        pathlib.Path("disk-fails").touch()
+        self.commit()
+        self.hears(9, "[error]")
+        (listed,) = self.listed(*AT_NODE)
+        self.assertEqual(self.ok("txn", "outcome", listed["tid"], *AT_NODE), b"undecided\n")
+        self.assertEqual((listed["state"], listed["outcome"]), ("committing", "undecided"))
+
     def test_a_hanging_disk_ends_the_readiness_and_a_failed_one_the_health(self):
         self.serve(DIRECT_CONFIG + HEALTH + METRICS, **TROUBLED_DISK)
         pathlib.Path("disk-hangs").touch()

@@ -22,7 +22,7 @@ namespace node {
 std::vector<TransactionStatus> Operations::transactions() {
     auto resources = to_.participants.resources().list();
     auto lock_waits = deadlocks_.waits();
-    const StatusView view(to_.table, peers_, to_.participants);
+    const StatusView view(to_.table, peers_, to_.participants, to_.log);
     std::vector<TransactionStatus> all;
     std::lock_guard lock(to_.mutex);
     for (const Branch& branch : to_.table.branches()) {
@@ -51,7 +51,7 @@ NodeCounters Operations::counters() {
     for (const CallStats& stats : call_stats_.all()) stats.report(counters);
     counters.certificate_expiry = to_.transport.certificate_expiry();
     for (const std::string_view state : kStateNames) counters.transactions.emplace(state, 0);
-    const StatusView view(to_.table, peers_, to_.participants);
+    const StatusView view(to_.table, peers_, to_.participants, to_.log);
     std::lock_guard lock(to_.mutex);
     const Time now = to_.executor.now();
     Time oldest = now;

@@ -35,8 +35,19 @@ Outcome outcome_at(Stage stage) {
 
 }  // namespace
 
+// Such a commit can still be lost, and a failed log never forces it. An operator who saw it might
+// commit at a participant.
+bool StatusView::awaits_commit_force(const Branch& branch) const {
+    if (branch.is_short())
+        return !branch.is_leaf() && log_.would_wait_for(branch.path.commit_record.value_or(Lsn{}));
+    const commit::Transaction& transaction = *table_.find(branch.tid);
+    return transaction.outcome() == Outcome::committed && !transaction.is_resolved() &&
+           log_.would_wait_for(transaction.resolution().decision().lsn);
+}
+
 TransactionState StatusView::state_of(const Branch& branch) const {
     using enum TransactionState;
+    if (awaits_commit_force(branch)) return committing;
     if (!branch.is_short()) return state_in_machine(*table_.find(branch.tid));
     const Stage stage = branch.path.stage;
     if (outcome_at(stage) != Outcome::undecided) return ended;
@@ -51,14 +62,19 @@ TransactionStatus StatusView::status_of(const Branch& branch) const {
                              .client = branch.client,
                              .since = branch.since,
                              .operator_reason = branch.operator_reason};
-    if (!branch.is_short()) {
+    if (branch.is_short()) {
+        status.outcome = outcome_at(branch.path.stage);
+        status.owner = branch.tid.birth.node;
+        branch.is_leaf() ? describe_leaf(branch, status) : describe_owned(branch, status);
+        add_busy_on_short_path(branch, status);
+    } else {
         describe_in_machine(*table_.find(branch.tid), status);
-        return status;
     }
-    status.outcome = outcome_at(branch.path.stage);
-    status.owner = branch.tid.birth.node;
-    branch.is_leaf() ? describe_leaf(branch, status) : describe_owned(branch, status);
-    add_busy_on_short_path(branch, status);
+    if (awaits_commit_force(branch)) {
+        status.outcome = Outcome::undecided;
+        status.awaited.clear();
+        status.busy_services = {"the log"};
+    }
     return status;
 }
 

@@ -16,14 +16,15 @@ namespace cinnabar::node {
 class StatusView {
   public:
     StatusView(const TransactionTable& table, const PeerTable& peers,
-               const Participants& participants)
-        : table_(table), peers_(peers), participants_(participants) {}
+               const Participants& participants, const NodeLog& log)
+        : table_(table), peers_(peers), participants_(participants), log_(log) {}
 
     // TransactionTable::is_open must hold for the branch.
     TransactionState state_of(const Branch& branch) const;
     TransactionStatus status_of(const Branch& branch) const;
 
   private:
+    bool awaits_commit_force(const Branch& branch) const;
     TransactionState state_in_machine(const commit::Transaction& transaction) const;
     void describe_in_machine(const commit::Transaction& transaction,
                              TransactionStatus& status) const;
@@ -37,6 +38,7 @@ class StatusView {
     const TransactionTable& table_;
     const PeerTable& peers_;
     const Participants& participants_;
+    const NodeLog& log_;
 };
 
 }  // namespace cinnabar::node

@@ -212,9 +212,9 @@ std::string explanation_of(const Json& transaction, bool is_running) {
                ", is reachable and will send the outcome. Wait, or inspect the transaction there.";
     if (state != "in_doubt")
         return "This node is not prepared and is waiting for " + waited_for(transaction) +
-               ". No action is needed: the transaction ends by itself. To end it sooner, 'resolve' "
-               "it with 'abort': at its coordinator that frees all nodes, and elsewhere only that "
-               "node.";
+               ". No action is needed: the transaction ends by itself, unless this node's log has "
+               "failed and it needs a restart. To end it sooner, 'resolve' it with 'abort': at its "
+               "coordinator that frees all nodes, and elsewhere only that node.";
     if (transaction.value("restored", false))
         return "This node was restored from a copy in which it is prepared. The coordinator, " +
                coordinator +
