@@ -369,7 +369,8 @@ void Resolution::on_answer(const NodeLife& from, Answer answer, const Turn& step
     if (answer == Answer::dropped) return on_peer_lost(from, step);
     if (from.node == step.node.decision_register && answer == Answer::not_mine)
         termination_.on_unknown_to_register();
-    if (answer == Answer::in_progress) termination_.on_coordinator_alive();
+    // After the deadline the register is asked too, because the coordinator may never decide.
+    if (answer == Answer::in_progress && !expired_) termination_.on_coordinator_alive();
     // A prepared node with a log never drops the transaction.
     if (parts.participant.is_prepared() && step.node.self.node.has_log()) {
         if (!termination_.on_answer(from, answer, step.node)) on_outcome_unknowable(step);

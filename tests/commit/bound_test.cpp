@@ -546,6 +546,18 @@ TEST_F(RegisterTest, IsAskedWhenTheCoordinatorIsSilent) {
     EXPECT_TRUE(std::ranges::any_of(ears.sent, asked));
 }
 
+TEST_F(RegisterTest, IsAskedAfterTheDeadlineWhateverTheCoordinatorSays) {
+    const Tid tid{kThere, 1};
+    const CallTag tag{tid, kThere, kHere, 1, kThere};
+    node.step(CallArrived{tag, kTable}, ears);
+    node.step(HandlerLeft{tag, kTable, EarlyVote::always}, ears);
+    node.step(VoteGiven{tid, kTable, ears.question, Vote::recoverable}, ears);
+    node.step(DeadlinePassed{tid}, ears);
+    node.step(Received{kThere, Unanswered{tid, Answer::in_progress}}, ears);
+    node.step(RetryDue{tid}, ears);
+    EXPECT_EQ(ears.sent.back().first, kRegister.node);
+}
+
 // The next life of a coordinator is bound as the others are, and can only say who knows.
 TEST_F(RegisterTest, IsNamedByWhoHadItAskedInAnEarlierLife) {
     const Tid tid{kHere, 1};

@@ -110,7 +110,7 @@ class WithEtcd : public Certified<IpcTest> {
         EXPECT_EQ(three_->balance(), moved);
     }
     // Waits for the outcome of an undecided transfer, and returns the units that it has moved. It
-    // aborts if a busy machine delays the coordinator's answer, so that a participant asks etcd.
+    // aborts if a participant, which asks etcd after the deadline, is there before the coordinator.
     int64_t moved_by(const Tid& tid) {
         const auto outcome = [&] { return must(one_->node->node().outcome(tid)); };
         EXPECT_TRUE(soon([&] { return outcome() != Outcome::undecided; }));
@@ -193,17 +193,18 @@ TEST_P(WithEtcd, AClusterSurvivesTheLossOfEachMember) {
     expect_settled(3);
 }
 
-// The stopped server reads the first request only after the node has given up on it.
+// The stopped server reads the first request only after the node has given up on it. The
+// participants have no etcd, so they do not abort the transaction there after its deadline.
 TEST_P(WithEtcd, AnAmbiguousRequestIsRepeated) {
     start_etcd();
-    start_nodes();
-    for (int attempt = 0; attempt < 3; ++attempt) {
-        etcd_->signal(0, SIGSTOP);
-        const Tid tid = transfer_undecided();
-        EXPECT_TRUE(has_alarm("1", "is unavailable"));
-        etcd_->signal(0, SIGCONT);
-        if (moved_by(tid) == 1) break;
-    }
+    two_ = branch(2, {}, {});
+    three_ = branch(3, {}, {});
+    start_coordinator(etcd_->options());
+    etcd_->signal(0, SIGSTOP);
+    const Tid tid = transfer_undecided();
+    EXPECT_TRUE(has_alarm("1", "is unavailable"));
+    etcd_->signal(0, SIGCONT);
+    EXPECT_EQ(moved_by(tid), 1);
     expect_settled(1);
     EXPECT_TRUE(is_soon_clean());
 }
@@ -225,7 +226,7 @@ TEST_P(WithEtcd, ALostQuorumGivesUndecidedAndLocalCommitsGoOn) {
     EXPECT_TRUE(local.commit());
     EXPECT_EQ(two_->balance(), 0);
     etcd_->start_all();
-    expect_settled(1);
+    expect_settled(moved_by(tid));
 }
 
 // The request for the commit is still queued when etcd returns.

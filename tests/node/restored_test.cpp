@@ -82,8 +82,6 @@ TEST_P(Restored, T24_AVoterDoesNotBelieveWhoHasForgottenIt) {
     {
         Doubtful node = open(true);
         must(node.manager->remote().peer_found(kOther));
-        EXPECT_EQ(code_of(node.manager->operations().resolve(tid, Outcome::committed)),
-                  Errc::undecided);
         node.manager->remote().receive(kOther, presumed);
         node.manager->remote().receive(kOther, presumed);
         EXPECT_EQ(node.alarms, "transaction " + text_of(tid) +

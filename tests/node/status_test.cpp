@@ -34,6 +34,41 @@ TEST_P(Status, InDoubtIsWhoIsBoundAndCutOff) {
     EXPECT_EQ(again.manager->operations().transactions().at(0).operator_reason, "ticket 7");
 }
 
+// The coordinator keeps its session and never answers, as if its log had failed or it hung.
+TEST_P(Status, ACoordinatorThatMissesTheDeadlineLeavesANodeInDoubt) {
+    Doubtful node(path_, options());
+    node::Operations& operations = node.manager->operations();
+    must(node.manager->remote().peer_found(Doubtful::kCoordinator));
+    Tid tid{Doubtful::kCoordinator, 0};
+    // On a busy machine the deadline may pass before the vote, which aborts the transaction.
+    for (milliseconds time(50); operations.counters().transactions.at("in_doubt") == 0; time *= 2) {
+        ++tid.sequence;
+        const CallTag call{tid, tid.birth, node.manager->life(), 1, tid.birth};
+        must(node.manager->remote().admit({call, time}));
+        (void)node.accounts.add(tid, 1, 5);
+        node.manager->remote().leave(call, EarlyVote::always);
+        ASSERT_TRUE(soon([&] {
+            const NodeCounters counters = operations.counters();
+            return counters.transactions.at("in_doubt") == 1 || operations.transactions().empty();
+        }));
+    }
+    const TransactionStatus status = operations.transactions().at(0);
+    EXPECT_EQ(status.state, TransactionState::in_doubt);
+    EXPECT_TRUE(status.awaited.at(0).is_reachable);
+    EXPECT_GT(operations.counters().oldest_in_doubt.count(), 0);
+    must(operations.resolve(tid, Outcome::committed));
+    EXPECT_EQ(node.accounts.balance(1), 5);
+    EXPECT_EQ(operations.transactions().at(0).state, TransactionState::heuristic);
+}
+
+TEST_P(Status, ARestartedNodeIsInDoubtUntilItsCoordinatorAnswers) {
+    const Tid tid = Doubtful(path_, options()).vote(1, 5);
+    const Doubtful node(path_, options());
+    must(node.manager->remote().peer_found(Doubtful::kCoordinator));
+    EXPECT_EQ(node.manager->operations().transactions().at(0).state, TransactionState::in_doubt);
+    EXPECT_TRUE(node.manager->operations().resolve(tid, Outcome::aborted));
+}
+
 TEST(Names, AreReadAsTheyAreWritten) {
     for (const char* text : {"1.0.1", "~0.4294967295.281474976710655", "140737488355327.1.7"})
         EXPECT_EQ(text_of(parse_tid(text).value()), text);

@@ -539,10 +539,10 @@ class Node {
     // Decides, for this node alone, a transaction that is in doubt; its services are told. If the
     // coordinator says otherwise later, both nodes raise an alarm, and this one lists a `mismatch`
     // until forget(). A transaction that has not voted here, or that this node coordinates, can be
-    // aborted. Durable at return, with the reason if the log has room. Errors: undecided (a node
-    // that knows the outcome is reachable), ended (the transaction is in none of these states),
-    // not_found, invalid_argument (no outcome; a reason of more than 1024 bytes), full, as
-    // Stream::force.
+    // aborted. Durable at return, with the reason if the log has room. Errors: undecided (etcd is
+    // reachable, or the coordinator is and the deadline has not passed), ended (the transaction is
+    // in none of these states), not_found, invalid_argument (no outcome; a reason of more than 1024
+    // bytes), full, as Stream::force.
     Result<void> resolve(const Tid& tid, Outcome outcome, const std::string& reason);
     // Of a transaction that has ended: nobody waits any more for those who have not acknowledged
     // it, nor for the coordinator to say whether an operator was right. A `mismatch` is no longer

@@ -21,8 +21,8 @@ namespace cinnabar {
 enum class TransactionState : uint8_t {
     active,      // the node may still give it up
     committing,  // commit was asked for, and votes or the answer are on their way
-    prepared,    // bound by its vote; who decides can be reached
-    in_doubt,    // bound, and nobody can be reached who knows
+    prepared,    // It has voted to commit, and expects the outcome.
+    in_doubt,    // It has voted, and the coordinator is unreachable or has missed the deadline.
     heuristic,   // an operator has decided, and the coordinator has not said yet
     ended,       // services are being told, or other nodes have not acknowledged
     standing,    // it holds the breadcrumbs of a client, and ends with its session

@@ -6,6 +6,7 @@
 #include "node/errors.hpp"
 #include "node/log/state_stream.hpp"
 #include "node/operator/operations.hpp"
+#include "node/remote/doubt.hpp"
 
 namespace cinnabar::node {
 
@@ -64,7 +65,7 @@ void Operations::drain_until(const std::shared_ptr<detail::SteppedWait>& wait, T
 }
 
 // Applies an operator's decision about one transaction and makes it durable. The decision is
-// rejected while a node that the transaction waits for is reachable.
+// rejected while the transaction can expect an answer from another node.
 Result<void> Operations::decide(const Tid& tid, const commit::Event& decision,
                                 const std::string& reason) {
     Actions actions;
@@ -78,7 +79,7 @@ Result<void> Operations::decide(const Tid& tid, const commit::Event& decision,
                                   transaction->coordinator() != to_.self();
         if (transaction != nullptr)
             for (const NodeId node : transaction->awaited(to_.table.options().decision_register))
-                if (peers_.is_connected(node))
+                if (expects_answer(peers_, to_.table.branch(tid), *transaction, node))
                     return fail(Errc::undecided, "transaction " + text_of(tid) +
                                                      " waits for node " + text_of(node) +
                                                      ", which is reachable: wait for its answer");

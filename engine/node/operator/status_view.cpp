@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "node/remote/doubt.hpp"
+
 namespace cinnabar::node {
 
 namespace {
@@ -143,14 +145,17 @@ TransactionState StatusView::state_in_machine(const commit::Transaction& transac
     if (transaction.is_resolved()) return heuristic;
     if (transaction.is_mismatch()) return mismatch;
     if (transaction.outcome() != Outcome::undecided) return ended;
-    if (table_.branch(transaction.tid()).is_standing) return standing;
+    const Branch& branch = table_.branch(transaction.tid());
+    if (branch.is_standing) return standing;
     if (transaction.needs_operator()) return in_doubt;
     const std::vector<NodeId> awaited = awaited_by(transaction);
     if (awaited.empty() ||
         (!transaction.is_prepared() && transaction.coordinator() != table_.options().self))
         return transaction.parts().roles.is_committing() ? committing : active;
-    const auto is_connected = [&](NodeId node) { return peers_.is_connected(node); };
-    return std::ranges::any_of(awaited, is_connected) ? prepared : in_doubt;
+    const auto will_answer = [&](NodeId node) {
+        return expects_answer(peers_, branch, transaction, node);
+    };
+    return std::ranges::any_of(awaited, will_answer) ? prepared : in_doubt;
 }
 
 void StatusView::describe_in_machine(const commit::Transaction& transaction,

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "node/remote/doubt.hpp"
+
 namespace cinnabar::node {
 
 CallNeighbours CallGraph::neighbours_of(const Tid& tid) {
@@ -84,8 +86,9 @@ bool CallGraph::is_opaque(const Branch& branch, const commit::Transaction& trans
     std::vector<NodeId> awaited = transaction.awaited(to_.table.options().decision_register);
     std::erase_if(awaited, [&](NodeId node) { return node == to_.self().node || node.value == 0; });
     return (transaction.is_prepared() || transaction.coordinator() == to_.self()) &&
-           !awaited.empty() &&
-           std::ranges::none_of(awaited, [&](NodeId node) { return peers_.is_connected(node); });
+           !awaited.empty() && std::ranges::none_of(awaited, [&](NodeId node) {
+               return expects_answer(peers_, branch, transaction, node);
+           });
 }
 
 }  // namespace cinnabar::node

@@ -226,6 +226,13 @@ std::string explanation_of(const Json& transaction, bool is_running) {
         return "This node is prepared, but the coordinator, " + coordinator +
                ", can no longer know the outcome. Query the other nodes with 'outcome', then "
                "'resolve' the transaction the same way at all of them.";
+    if (transaction.at("awaited").front().at("reachable"))
+        return "This node is prepared. The coordinator, " + coordinator +
+               ", is connected, but its outcome is overdue: its log may have failed, or it may "
+               "hang. It is safe to restart that node, or to stop it, run 'outcome' on its pool "
+               "and 'resolve' the transaction accordingly, unless it decides in etcd or either "
+               "pool is a restored copy. A guess may commit here what has aborted elsewhere, or "
+               "the reverse.";
     return "This node is prepared, and only the coordinator, " + coordinator +
            ", knows the outcome. It is safe to " +
            (is_running ? "bring that node back" : "run both nodes") +

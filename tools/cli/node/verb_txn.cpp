@@ -258,8 +258,8 @@ constexpr const char* kListFooter =
     "States:\n"
     "  active      Not prepared yet; this node can still abort it.\n"
     "  committing  Commit was requested; votes or the outcome are pending.\n"
-    "  prepared    This node has voted to commit, and the coordinator is reachable.\n"
-    "  in_doubt    This node has voted to commit, and cannot learn the outcome.\n"
+    "  prepared    This node has voted to commit, and expects the outcome.\n"
+    "  in_doubt    This node has voted to commit, and the coordinator is unreachable or overdue.\n"
     "  heuristic   An operator resolved it; the coordinator has not confirmed the outcome.\n"
     "  mismatch    An operator resolved it, and the coordinator decided the opposite.\n"
     "  ended       Participants are being notified, or acknowledgements are pending.\n"
@@ -287,7 +287,7 @@ void add_txn(CLI::App& program, Chosen& chosen) {
     auto* list = add("list", &Txn::list, "List the transactions in progress");
     list->footer(kListFooter);
     list->add_flag("--in-doubt", txn->in_doubt,
-                   "Only those that are prepared and cannot reach their coordinator");
+                   "Only those that are prepared, and whose coordinator is unreachable or overdue");
     list->add_flag("--orphans", txn->orphans,
                    "Only those that are undecided and have lost a caller");
     list->add_flag("--heuristic", txn->heuristic,
