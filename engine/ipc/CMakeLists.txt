@@ -22,14 +22,15 @@ ipc_objects(cinnabar_rpc_basics
     tls/trust.cpp)
 # The simulation compiles these once more, with mutants.
 ipc_objects(cinnabar_rpc_core
-    core/address_book.cpp core/call_part.cpp core/calls.cpp core/handshake.cpp core/proto_bytes.cpp
-    core/relay.cpp core/route.cpp core/routes.cpp core/sessions.cpp core/wire.cpp)
+    core/address_book.cpp core/call_part.cpp core/calls.cpp core/continuity.cpp core/handshake.cpp
+    core/proto_bytes.cpp core/relay.cpp core/route.cpp core/routes.cpp core/sessions.cpp
+    core/wire.cpp)
 ipc_objects(cinnabar_rpc_objects
     connected.cpp grpc_host.cpp rpc_node.cpp
     session/call_channel.cpp session/call_server.cpp
     session/call_tags.cpp session/hand_overs.cpp session/inbox.cpp session/orders.cpp
     session/incoming_call.cpp session/outgoing_call.cpp session/outbox.cpp
-    session/peers.cpp session/direct_orders.cpp session/known_pools.cpp session/reply_spill.cpp
+    session/peers.cpp session/direct_orders.cpp session/reply_spill.cpp
     session/order_server.cpp
     link/packet_stream.cpp link/carrier.cpp link/connection.cpp
     link/tunnel.cpp link/connector.cpp link/direct_link.cpp link/ucx_control.cpp

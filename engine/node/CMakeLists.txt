@@ -10,7 +10,8 @@ cinnabar_room(node
             participants/pool_ownership.cpp
             participants/store_hooks.cpp participants/trail.cpp participants/waits_of_node.cpp
             remote/ack_queue.cpp remote/admission.cpp remote/backlog.cpp remote/call_graph.cpp
-            remote/peer_table.cpp remote/remote.cpp remote/restore_check.cpp
+            remote/known_pools.cpp remote/peer_table.cpp remote/pool_records.cpp
+            remote/remote.cpp remote/restore_check.cpp remote/run_history.cpp
             operator/metric_families.cpp operator/operators.cpp operator/reporter.cpp
             operator/status.cpp operator/status_view.cpp
     USES commit log

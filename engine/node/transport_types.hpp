@@ -3,6 +3,7 @@
 #pragma once
 
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <cstdint>
 #include <vector>
@@ -48,6 +49,33 @@ enum class Services : uint8_t { in_this_thread, elsewhere, without_waiting };
 
 // Why a session, a call or a message was refused. kRefusedNames has the same order.
 enum class Refused : uint8_t { identity, stranger, malformed, limit, draining, overload };
+
+// A *run* is one process on a pool. Its id has the incarnation in the high half, and a random
+// number in the low one, because a pool that was rolled back uses its incarnations again.
+constexpr uint64_t make_run_id(uint32_t incarnation, uint32_t random) {
+    return uint64_t{incarnation} << 32 | random;
+}
+constexpr uint32_t incarnation_of_run(uint64_t id) {
+    return static_cast<uint32_t>(id >> 32);
+}
+
+struct PoolRun {
+    uint64_t id = 0;
+    Lsn end = {};  // Where the next open found the end of the log, or 0 if that is unknown.
+    friend bool operator==(const PoolRun&, const PoolRun&) = default;
+};
+// The last runs of a pool that have met another node, newest first, and then empty ones.
+using PoolRuns = std::array<PoolRun, 16>;
+
+// What a node knows of a peer's pool; see KnownPools.
+struct KnownPool {
+    uint64_t id = 0;            // As NodePool::short_id, or 0 if it is unknown.
+    uint32_t restored = 0;      // As NodePool::restored.
+    uint64_t run = 0;           // The last run that is known to be durable in its log, or 0.
+    Lsn durable = {};           // That run has made the log durable at least so far.
+    uint64_t last_process = 0;  // The run that was accepted last. It is `run` or a later one.
+    friend bool operator==(const KnownPool&, const KnownPool&) = default;
+};
 
 // What a witness knows of a restored node's commits; see RestoreCheck.
 struct RestoreEvidence {

@@ -20,7 +20,8 @@ void check_tags(std::string_view bytes) {
     }
     if (const auto reply = ipc::decode_reply(bytes)) {
         once.clear();
-        ipc::encode(reply->tag, reply->addresses, reply->keeps_turns, reply->wrote_nothing, once);
+        ipc::encode(reply->tag, reply->addresses, reply->keeps_turns, reply->wrote_nothing,
+                    reply->position, once);
         const auto again = ipc::decode_reply(once.view()).value();
         CNB_CHECK(commit::describe(again.tag) == commit::describe(reply->tag));
         CNB_CHECK(again.addresses == reply->addresses);

@@ -13,7 +13,8 @@ cinnabar_test(rpc SOURCES rpc/batches_test.cpp rpc/core_calls_test.cpp rpc/links
                           rpc/ucx_test.cpp rpc/membership_test.cpp rpc/leading_loop_test.cpp
                           rpc/asio_test.cpp rpc/waiters_test.cpp rpc/connection_rules_test.cpp
                           rpc/asio_transactions_test.cpp rpc/readers_test.cpp
-                          rpc/failed_calls_test.cpp rpc/visibility_test.cpp ../log/msync.cpp
+                          rpc/failed_calls_test.cpp rpc/visibility_test.cpp
+                          rpc/continuity_test.cpp ../log/msync.cpp
               LIBRARIES ${library} services cinnabar_rpc_proto UNOPTIMISED)
 target_include_directories(test_rpc PRIVATE .)
 target_include_directories(test_rpc SYSTEM PRIVATE ${CINNABAR_ASIO_DIR})

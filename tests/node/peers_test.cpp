@@ -465,7 +465,7 @@ TEST_P(Peers, T18_NobodyWaitsForANodeThatIsWrittenOff) {
     for (const bool is_written_off : {false, true}) {
         Doubtful node(path, options());
         EXPECT_EQ(node.manager->machine().transactions().size(), is_written_off ? 0u : 1u);
-        must(node.manager->remote().peer_found(Doubtful::kCoordinator));
+        node.manager->remote().peer_found(Doubtful::kCoordinator);
         EXPECT_EQ(code_of(node.manager->operations().write_off({2})), Errc::invalid_argument);
         node.manager->remote().peer_lost(Doubtful::kCoordinator);
         must(node.manager->operations().write_off({2}));
@@ -479,7 +479,7 @@ TEST_P(Peers, NobodyWaitsForATransactionThatIsForgotten) {
         Doubtful node(path, options());
         node::Manager& manager = *node.manager;
         const Tid kept = node.commit_there(), forgotten = node.commit_there();
-        must(manager.remote().peer_found(Doubtful::kCoordinator));
+        manager.remote().peer_found(Doubtful::kCoordinator);
         EXPECT_EQ(code_of(manager.operations().forget(forgotten)), Errc::undecided);
         manager.remote().peer_lost(Doubtful::kCoordinator);
         must(manager.operations().forget(forgotten));
@@ -643,7 +643,7 @@ TEST_P(Peers, AnOperatorDecidesWhileNobodyElseCan) {
     EXPECT_EQ(
         code_of(manager.operations().resolve({Doubtful::kCoordinator, 1}, Outcome::committed)),
         Errc::not_found);
-    must(manager.remote().peer_found(Doubtful::kCoordinator));
+    manager.remote().peer_found(Doubtful::kCoordinator);
     const Tid tid = node.vote(1, 5);
     EXPECT_EQ(code_of(manager.operations().resolve(tid, Outcome::committed)), Errc::undecided);
     manager.remote().peer_lost(Doubtful::kCoordinator);

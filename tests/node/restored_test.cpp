@@ -81,7 +81,7 @@ TEST_P(Restored, T24_AVoterDoesNotBelieveWhoHasForgottenIt) {
     const commit::Ended presumed{tid, Outcome::aborted, {Reason::unknown, kOther.node}};
     {
         Doubtful node = open(true);
-        must(node.manager->remote().peer_found(kOther));
+        node.manager->remote().peer_found(kOther);
         node.manager->remote().receive(kOther, presumed);
         node.manager->remote().receive(kOther, presumed);
         EXPECT_EQ(node.alarms, "transaction " + text_of(tid) +
@@ -203,17 +203,6 @@ TEST_P(Restored, TheClockMustBeRight) {
     ASSERT_EQ(code_of(behind), Errc::invalid_argument);
     EXPECT_TRUE(contains(behind.error().message, "correct the clock")) << behind.error().message;
     EXPECT_EQ(must(lives(1002))->life().incarnation, 1003u);
-}
-
-// Nobody said that the other node's pool is a copy.
-TEST_P(Restored, AnEarlierLifeOfANodeIsTurnedAway) {
-    Doubtful node = open(false);
-    must(node.manager->remote().peer_found({{2}, 7}));
-    node.manager->remote().peer_lost({{2}, 7});
-    const auto met = node.manager->remote().peer_found({{2}, 6});
-    ASSERT_EQ(code_of(met), Errc::invalid_argument);
-    EXPECT_TRUE(contains(met.error().message, "open it as restored")) << met.error().message;
-    must(node.manager->remote().peer_found({{2}, 7}));
 }
 
 }  // namespace

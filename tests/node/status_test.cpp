@@ -13,7 +13,7 @@ INSTANTIATE_TEST_SUITE_P(Node, Status, testing::Values(log_test::kCacheLine),
 TEST_P(Status, InDoubtIsWhoIsBoundAndCutOff) {
     Doubtful node(path_, options());
     const auto now = [&] { return node.manager->operations().transactions().at(0); };
-    must(node.manager->remote().peer_found(Doubtful::kCoordinator));
+    node.manager->remote().peer_found(Doubtful::kCoordinator);
     node.serve(1, 1, EarlyVote::off, [&](const Tid& tid) { must(node.accounts.add(tid, 1, 1)); });
     EXPECT_EQ(now().state, TransactionState::active);
     const Tid tid = node.vote(1, 1, 2);
@@ -38,7 +38,7 @@ TEST_P(Status, InDoubtIsWhoIsBoundAndCutOff) {
 TEST_P(Status, ACoordinatorThatMissesTheDeadlineLeavesANodeInDoubt) {
     Doubtful node(path_, options());
     node::Operations& operations = node.manager->operations();
-    must(node.manager->remote().peer_found(Doubtful::kCoordinator));
+    node.manager->remote().peer_found(Doubtful::kCoordinator);
     Tid tid{Doubtful::kCoordinator, 0};
     // On a busy machine the deadline may pass before the vote, which aborts the transaction.
     for (milliseconds time(50); operations.counters().transactions.at("in_doubt") == 0; time *= 2) {
@@ -64,7 +64,7 @@ TEST_P(Status, ACoordinatorThatMissesTheDeadlineLeavesANodeInDoubt) {
 TEST_P(Status, ARestartedNodeIsInDoubtUntilItsCoordinatorAnswers) {
     const Tid tid = Doubtful(path_, options()).vote(1, 5);
     const Doubtful node(path_, options());
-    must(node.manager->remote().peer_found(Doubtful::kCoordinator));
+    node.manager->remote().peer_found(Doubtful::kCoordinator);
     EXPECT_EQ(node.manager->operations().transactions().at(0).state, TransactionState::in_doubt);
     EXPECT_TRUE(node.manager->operations().resolve(tid, Outcome::aborted));
 }

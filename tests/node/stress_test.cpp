@@ -116,7 +116,7 @@ class Worker {
         for (const TransactionStatus& open : all) (void)manager_.outcome(open.tid);  // It promotes.
     }
     void reconnect() {
-        must(manager_.remote().peer_found(peer()));
+        manager_.remote().peer_found(peer());
         manager_.remote().peer_lost(peer());
     }
 

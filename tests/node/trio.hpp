@@ -20,7 +20,7 @@ class Trio {
         for (const auto& pool : pools) open(sites_.emplace_back(*this), pool);
         for (const Site& one : sites_)
             for (const Site& other : sites_)
-                if (&one != &other) must(one.manager->remote().peer_found(other.manager->life()));
+                if (&one != &other) one.manager->remote().peer_found(other.manager->life());
     }
 
     // Runs one transaction, and promotes it at every node from this event on.

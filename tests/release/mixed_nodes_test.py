@@ -124,6 +124,26 @@ class MixedOverTheDirectLink(NodesTest):
         self.assertRegex(said, f"^{alarm}2 here, 1 there\n$")
         self.hears("bank", "node 2")
 
+    @unittest.skipIf(VERSION < "0.5.0", "the release does not record pools")
+    def test_a_pool_that_an_old_node_has_recorded_is_required_after_the_upgrade(self):
+        bank = self.bank("old")
+        self.assertEqual(self.transfer("old"), (0, "1 here, 1 there\n"))
+        self.kill(bank)
+        self.bank("new", self.port)
+        os.rename("2.pool", "lost")
+        client = self.start("client", DIRECT_NODES["old"], "call", self.address)
+        self.hears("bank", "node 1 refuses node 2, whose pool is not the one")
+        self.kill(client)
+        os.rename("lost", "2.pool")
+        self.assertEqual(self.transfer("new"), (0, "2 here, 2 there\n"))
+
+    def test_both_nodes_change_their_release_again_and_again(self):
+        ages = [("new", "new"), ("old", "new"), ("new", "old"), ("old", "old"), ("new", "new")]
+        for count, (bank_age, client_age) in enumerate(ages, 1):
+            bank = self.bank(bank_age)
+            self.assertEqual(self.transfer(client_age), (0, f"{count} here, {count} there\n"))
+            self.kill(bank)
+
     def replace_both_while_in_doubt(self, bank_age, client_age):
         bank = self.bank(bank_age)
         self.assertEqual(self.transfer(client_age, "send ended")[0], -signal.SIGKILL)

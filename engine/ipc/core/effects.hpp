@@ -4,6 +4,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -51,6 +52,7 @@ class SessionEffects {
     virtual void send(SessionId session, const v1::Packet& packet) = 0;
     virtual void post(SessionId session, Letter letter) = 0;
     virtual void end(SessionId session, const std::string& why) = 0;
+    virtual void end_after_sending(SessionId session) = 0;
     virtual void start_timer(std::chrono::milliseconds time, SessionTimer timer) = 0;
 
     // --- For the node ---
@@ -64,17 +66,16 @@ class SessionEffects {
     virtual void undelivered(std::vector<Letter> letters) = 0;
     virtual void drop_address_record(Lsn record) = 0;
     virtual void notice(const std::string& text) = 0;
+    virtual void alarm(const std::string& text) = 0;
     virtual void count_refusal(node::Refused why, const Error& error) = 0;
-    // The peer is refused because another node has its id. This is repeated for each attempt.
-    virtual void on_duplicate(const Peer& peer, const std::string& why) = 0;
 
     // --- Questions, which are answered within the step ---
 
     virtual bool is_congested(SessionId session) const = 0;
     // Whether the other end has proved that it may speak for this peer.
     virtual bool is_genuine(SessionId session, const Peer& peer) const = 0;
-    // Whether transactions are open with another pool under the peer's id.
-    virtual bool awaits_other_pool(const Peer& peer) const = 0;
+    // What is known of the pool of the last process that on_taken() has named for this id.
+    virtual std::optional<node::KnownPool> known_pool(NodeId node) const = 0;
     virtual bool may_dial(const std::string& address) const = 0;
     virtual uint64_t draw_secret() = 0;
 

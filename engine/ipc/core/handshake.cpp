@@ -14,6 +14,16 @@ namespace {
 constexpr uint32_t kVersionMin = 1;
 constexpr uint32_t kVersionMax = 1;
 
+node::PoolRuns read_runs(const v1::Hello& hello) {
+    node::PoolRuns runs = {};
+    const int count = std::min(hello.runs_size(), static_cast<int>(runs.size()));
+    for (int i = 0; i < count; ++i) {
+        const Lsn end{i < hello.run_ends_size() ? hello.run_ends(i) : 0};
+        runs[static_cast<size_t>(i)] = {hello.runs(i), end};
+    }
+    return runs;
+}
+
 }  // namespace
 
 v1::Packet hello_of(const Peer& self, uint64_t session) {
@@ -30,11 +40,15 @@ v1::Packet hello_of(const Peer& self, uint64_t session) {
     hello.set_takes_over(self.takes_over);
     hello.set_takes_calls(self.takes_calls);
     hello.set_knows_lock_probes(self.knows_lock_probes);
+    hello.set_knows_refusals(self.knows_refusals);
     if (self.restored) hello.set_restored(*self.restored);
     hello.set_pool(self.pool);
     hello.set_file(self.file);
-    for (const uint64_t run : self.runs)
-        if (run != 0) hello.add_runs(run);
+    for (const node::PoolRun& run : self.runs) {
+        if (run.id == 0) break;
+        hello.add_runs(run.id);
+        hello.add_run_ends(run.end.value);
+    }
     return packet;
 }
 
@@ -51,9 +65,6 @@ Result<Peer> read_hello(const v1::Packet& packet) {
                          std::to_string(kVersionMin) + " to " + std::to_string(kVersionMax));
     const auto life = decode(hello.life());
     if (!life) return malformed("invalid node id");
-    PoolRuns runs = {};
-    std::copy_n(hello.runs().begin(), std::min<size_t>(hello.runs().size(), runs.size()),
-                runs.begin());
     return Peer{.life = *life,
                 .can_coordinate = hello.can_coordinate() && life->node.has_log(),
                 .session = hello.session(),
@@ -65,8 +76,9 @@ Result<Peer> read_hello(const v1::Packet& packet) {
                 .restored = hello.has_restored() ? std::optional(hello.restored()) : std::nullopt,
                 .pool = hello.pool(),
                 .file = hello.file(),
-                .runs = runs,
-                .knows_lock_probes = hello.knows_lock_probes()};
+                .runs = read_runs(hello),
+                .knows_lock_probes = hello.knows_lock_probes(),
+                .knows_refusals = hello.knows_refusals()};
 }
 
 }  // namespace cinnabar::ipc

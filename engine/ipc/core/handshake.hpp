@@ -1,21 +1,17 @@
 // The Hello with which each side of a session introduces itself.
 #pragma once
 
-#include <array>
 #include <cstdint>
 #include <optional>
 
 #include "cinnabar/result.hpp"
 #include "cinnabar/tid.hpp"
 #include "ipc/peer.pb.h"
+#include "node/transport_types.hpp"
 
 namespace cinnabar::ipc {
 
 // A node, as its Hello describes it.
-// The last runs that a pool has logged, newest first, and then zeros. Each has its incarnation in
-// the high half, and a random number in the low one.
-using PoolRuns = std::array<uint64_t, 16>;
-
 struct Peer {
     NodeLife life;
     bool can_coordinate = false;
@@ -27,8 +23,9 @@ struct Peer {
     bool takes_calls = true;
     std::optional<uint32_t> restored = {};  // As NodePool::restored. Older releases omit it.
     uint64_t pool = 0, file = 0;  // As NodePool::short_id and file_id, or 0 if they are unknown.
-    PoolRuns runs = {};
+    node::PoolRuns runs = {};
     bool knows_lock_probes = true;
+    bool knows_refusals = true;
     friend bool operator==(const Peer&, const Peer&) = default;
 };
 

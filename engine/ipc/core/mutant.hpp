@@ -19,6 +19,11 @@ namespace cinnabar::ipc {
     X(replacement_not_reported) /* The manager does not hear that a session was lost. */   \
     X(duplicate_id_accepted)    /* A second process takes the session of a node id. */     \
     X(other_file_is_restart)    /* Any higher incarnation replaces a running process. */   \
+    X(other_pool_accepted)      /* The pool's id is not compared. */                       \
+    X(missing_run_accepted)     /* A pool from before the known run is met. */             \
+    X(shorter_run_accepted)     /* A pool from earlier in the known run is met. */         \
+    X(old_run_refused)          /* A node that has restarted very often is refused. */     \
+    X(restored_pool_refused)    /* It does not help to open a pool as restored. */         \
     X(address_follows_id)       /* An address leads to a process that is elsewhere. */     \
     X(version_not_checked)      /* A node with another protocol is met. */                 \
     X(register_not_checked)     /* A node with another decision register is met. */        \

@@ -1,5 +1,6 @@
 // Protobuf's wire format without generated messages, for the packets of every transaction. Building
-// and parsing those messages took a fifth of a commit. Field numbers are at most 15.
+// and parsing those messages took a fifth of a commit. Field numbers are at most 15, unless a
+// method says otherwise.
 #pragma once
 
 #include <array>
@@ -29,6 +30,12 @@ class ProtoWriter {
     }
     [[gnu::always_inline]] void stated_number(uint8_t field, uint64_t value) {
         at_ = put_varint(put_key(field, WireType::varint), value);
+    }
+    // As number(), for a field above 15.
+    void high_number(uint8_t field, uint64_t value) {
+        if (value == 0) return;
+        reserve(kFieldBytesMax + 1);
+        at_ = put_varint(put_varint(at_, uint64_t{field} << 3), value);
     }
     void fixed(uint8_t field, uint64_t value) {
         if (value == 0) return;

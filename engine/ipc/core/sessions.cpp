@@ -10,7 +10,7 @@ namespace cinnabar::ipc {
 
 namespace {
 
-tl::unexpected<Error> decline(const char* why) {
+tl::unexpected<Error> decline(const std::string& why) {
     return fail(Errc::invalid_argument, why);
 }
 
@@ -88,6 +88,8 @@ Sessions::Arrival Sessions::on_packet(SessionId id, const v1::Packet& packet, bo
 // --- The handshake ------------------------------------------------------------------------------
 
 Result<void> Sessions::on_hello(SessionId id, State& state, const v1::Packet& packet) {
+    if (packet.has_refusal() && state.stage != State::Stage::accepted)
+        return on_refusal(packet.refusal());
     const Result<Peer> peer = read_hello(packet);
     if (!peer)
         return out_.refuse(node::Refused::malformed, peer.error().code, peer.error().message);
@@ -123,7 +125,7 @@ Result<void> Sessions::on_ready(SessionId id, State& state) {
     const Peer& peer = state.peer;
     if (is_taken(peer.life))
         return decline("another process has taken this node id during the handshake");
-    if (auto unique = check_unique(peer); !unique) return unique;
+    if (auto accepted = check_process(id, peer); !accepted) return accepted;
     if (const Line* const line = line_to(peer.life.node)) {
         const State& current = states_.at(line->session);
         const bool is_alike = current.is_relayed == state.is_relayed;
@@ -155,7 +157,7 @@ Result<void> Sessions::check_identity(SessionId id, const Peer& peer) {
             node::Refused::identity, Errc::invalid_argument,
             "nodes " + text_of(self_.life.node) + " and " + node +
                 " use different decision registers: give both the same etcd cluster and prefix");
-    return check_unique(peer);
+    return check_process(id, peer);
 }
 
 // A salt can be found that gives the 47 bits of another node's id, but none for all 79 bits of its
@@ -165,26 +167,54 @@ bool Sessions::is_taken(const NodeLife& life) const {
     return !life.node.has_log() && line != lines_.end() && line->second.peer.life != life;
 }
 
-// A pool that has moved is refused until the session with its old process has ended.
-Result<void> Sessions::check_unique(const Peer& peer) {
+Result<void> Sessions::check_process(SessionId id, const Peer& peer) {
     const NodeId node = peer.life.node;
-    const Peer* holder = node == self_.life.node ? &self_ : nullptr;
-    if (const auto found = lines_.find(node); found != lines_.end()) {
-        const Line& line = found->second;
-        if (line.peer.salt != peer.salt && !mutant(Mutant::duplicate_id_accepted) &&
-            (line.session != kNoSession ? !is_successor(peer, line.peer)
-                                        : line.peer.life == peer.life))
-            holder = &line.peer;
+    const auto duplicate = [&] {
+        return "two nodes have the same id " + text_of(node) +
+               ": each needs its own id (NodeOptions::id, which defaults to 1) and its own pool";
+    };
+    if (node == self_.life.node) return refuse_process(peer, duplicate());
+    if (const std::optional<node::KnownPool> known = out_.known_pool(node))
+        if (const std::optional<Discontinuity> what = find_discontinuity(*known, peer))
+            return refuse_pool(id, peer, *what);
+    const Line* const line = line_to(node);
+    if (line == nullptr || line->peer.salt == peer.salt || is_successor(peer, line->peer) ||
+        mutant(Mutant::duplicate_id_accepted))
+        return {};
+    // The session with a machine that has lost power lasts until it times out. That is no fault.
+    const std::string why = "node " + text_of(self_.life.node) +
+                            " waits until its session with another process of node " +
+                            text_of(node) + " has ended. If that process is still running, " +
+                            duplicate();
+    if (deferred_processes_.count(peer.salt) == 1) out_.notice(why);
+    return decline(why);
+}
+
+// A link does not bring the reason for an end to the side that has accepted the session.
+tl::unexpected<Error> Sessions::refuse_pool(SessionId id, const Peer& peer, Discontinuity what) {
+    if (peer.knows_refusals) {
+        v1::Packet packet;
+        packet.mutable_refusal()->set_node(self_.life.node.value);
+        packet.mutable_refusal()->set_is_other_pool(what == Discontinuity::other_pool);
+        out_.send(id, packet);
+        states_.at(id).has_sent_refusal = true;
     }
-    if (holder == nullptr && !out_.awaits_other_pool(peer)) return {};
-    const std::string why =
-        "two nodes have the same id " + text_of(node) +
-        ": each needs its own id (NodeOptions::id, which defaults to 1) and its own pool; a "
-        "recreated pool must be opened as restored" +
-        (holder == nullptr ? ". Transactions are still open with the first pool" : "");
-    const bool is_late_packet = holder != nullptr && peer.file != 0 && peer.file == holder->file;
-    if (!is_late_packet) out_.on_duplicate(peer, why);
+    return refuse_process(peer, explain(what, self_.life.node, peer.life.node));
+}
+
+// The first attempt may be a late packet of a process that has been succeeded since. A process that
+// is running tries again.
+tl::unexpected<Error> Sessions::refuse_process(const Peer& peer, const std::string& why) {
+    if (refused_processes_.count(peer.salt) == 2) out_.alarm(why);
     return out_.refuse(node::Refused::identity, Errc::invalid_argument, why);
+}
+
+Result<void> Sessions::on_refusal(const v1::Refusal& refusal) {
+    const Discontinuity what =
+        refusal.is_other_pool() ? Discontinuity::other_pool : Discontinuity::rolled_back;
+    const std::string why = explain(what, {refusal.node()}, self_.life.node);
+    if (refusing_nodes_.count(refusal.node()) == 1) out_.alarm(why);
+    return decline(why);
 }
 
 // The messages that have waited for an earlier session are lost with it.
@@ -263,8 +293,9 @@ void Sessions::on_lost(NodeId node) {
 // --- The end of a session -----------------------------------------------------------------------
 
 void Sessions::end(SessionId id, const std::string& why) {
-    out_.end(id, why);
-    leave(states_.at(id), why);
+    State& state = states_.at(id);
+    state.has_sent_refusal ? out_.end_after_sending(id) : out_.end(id, why);
+    leave(state, why);
 }
 
 // The session is no longer an attempt, or the one of its node.

@@ -11,6 +11,9 @@
 // Each pair of nodes has one session. If both open one at once, that of the lower node stays. A
 // node that opens another one later has lost the first. But a session with a connection of its own
 // always replaces a relayed one, and never gives way to one, because calls need the connection.
+//
+// A new process under a known id must continue the log of the last one (continuity.hpp), and waits
+// until that one is known to have ended.
 #pragma once
 
 #include <map>
@@ -19,6 +22,8 @@
 #include <unordered_map>
 #include <vector>
 
+#include "ipc/core/continuity.hpp"
+#include "ipc/core/occurrences.hpp"
 #include "ipc/core/relay.hpp"
 #include "ipc/core/routes.hpp"
 
@@ -96,6 +101,7 @@ class Sessions final : private Routes::Host, private Relay::Host {
         bool takes_orders = false;
         Peer peer = {};                // It is set from the other side's Hello on.
         bool follows_session = false;  // A session with the node was ready when that came.
+        bool has_sent_refusal = false;
     };
     // What there is with one node. `known` follows `session`, in tell_manager().
     struct Line {
@@ -120,7 +126,10 @@ class Sessions final : private Routes::Host, private Relay::Host {
     Result<void> on_answer(SessionId id, State& state);
     Result<void> on_ready(SessionId id, State& state);
     Result<void> check_identity(SessionId id, const Peer& peer);
-    Result<void> check_unique(const Peer& peer);
+    Result<void> check_process(SessionId id, const Peer& peer);
+    tl::unexpected<Error> refuse_pool(SessionId id, const Peer& peer, Discontinuity what);
+    tl::unexpected<Error> refuse_process(const Peer& peer, const std::string& why);
+    Result<void> on_refusal(const v1::Refusal& refusal);
     bool is_taken(const NodeLife& life) const;
     void take(SessionId id, State& state);
     void end(SessionId id, const std::string& why);
@@ -137,6 +146,10 @@ class Sessions final : private Routes::Host, private Relay::Host {
     SessionId last_id_ = kNoSession;
     std::unordered_map<SessionId, State> states_;
     std::map<NodeId, Line> lines_;
+    // These keep a report from being repeated with each attempt.
+    Occurrences refused_processes_;   // By salt.
+    Occurrences deferred_processes_;  // By salt.
+    Occurrences refusing_nodes_;
     bool is_draining_ = false;
     bool is_closing_ = false;
 };

@@ -25,6 +25,7 @@ struct TaggedCall {
     node::Call call;
     uint64_t session = 0;
     Lineage lineage = {};
+    Lsn position = {};  // The caller's RunHistory::position().
 };
 
 // A reply's tag that would be longer is left out. The node is then asked for its vote, as if the
@@ -54,6 +55,7 @@ struct TaggedReply {
     Addresses addresses;
     bool keeps_turns = false;
     bool wrote_nothing = false;
+    Lsn position = {};  // The callee's RunHistory::position().
 };
 
 // These concern one Message of peer.proto. Nothing: no node says so.
@@ -80,7 +82,7 @@ std::optional<NodeLife> decode(const v1::Life& life);
 void encode(const TaggedCall& tagged, ProtoWriter& out);
 std::optional<TaggedCall> decode_call(std::string_view bytes);
 void encode(const commit::ReplyTag& reply, const Addresses& addresses, bool keeps_turns,
-            bool wrote_nothing, ProtoWriter& out);
+            bool wrote_nothing, Lsn position, ProtoWriter& out);
 std::optional<TaggedReply> decode_reply(std::string_view bytes);
 
 }  // namespace cinnabar::ipc

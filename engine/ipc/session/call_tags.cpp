@@ -27,7 +27,8 @@ Result<TaggedCall> CallTags::begin(const Tid& tid, const Peer& callee,
             return TaggedCall{std::move(call), callee.session,
                               lineage != nullptr
                                   ? *lineage
-                                  : turns_.lineage_of_call(tid, callee.life.node, is_owned_here)};
+                                  : turns_.lineage_of_call(tid, callee.life.node, is_owned_here),
+                              manager_->run_history().position()};
         });
 }
 
@@ -48,6 +49,7 @@ void CallTags::end_within_session(const TaggedCall& call, std::optional<std::str
     if (is_of_handler && !(read && (read->wrote_nothing || read->tag.settled)))
         manager_->remote().note_remote_write(tag.tid);
     if (!read) return manager_->remote().call_returned(tag, {}, kElsewhere);
+    manager_->known_pools().advance(tag.callee, read->position);
     peers_.hear_of(read->addresses, tag.callee.node);
     if (read->keeps_turns) turns_.add_keeper(tag.tid, call.lineage, tag.callee.node);
     manager_->remote().call_returned(tag, std::move(read->tag), kElsewhere);
@@ -63,9 +65,14 @@ Result<void> CallTags::admit(const TaggedCall& call, std::string_view method) co
     const NodeLife& caller = call.call.tag.caller;
     Result<void> admitted;
     if (!peers_.during(caller, call.session,
-                       [&] { admitted = manager_->remote().admit(call.call, method); }))
+                       [&] { admitted = admit_within_session(call, method); }))
         return session_has_ended(caller);
     return admitted;
+}
+
+Result<void> CallTags::admit_within_session(const TaggedCall& call, std::string_view method) const {
+    manager_->known_pools().advance(call.call.tag.caller, call.position);
+    return manager_->remote().admit(call.call, method);
 }
 
 // The two nodes and the number name a call within its transaction. No id is kUnknownHandler.
@@ -115,7 +122,8 @@ bool CallTags::encode_reply(const Tid& tid, const commit::ReplyTag& reply, bool 
                             ProtoWriter& out) const {
     Addresses addresses;
     peers_.introduce(reply.reports, addresses);
-    encode(reply, addresses, turns_.keeps_turns(tid), !has_written, out);
+    encode(reply, addresses, turns_.keeps_turns(tid), !has_written,
+           manager_->run_history().position(), out);
     return out.size() <= kTagBytesMax;
 }
 

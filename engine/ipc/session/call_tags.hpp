@@ -47,6 +47,8 @@ class CallTags final : private HandlerTurns::Host {
     Result<TaggedCall> read(std::string_view tag) const;
     // After a success, call Remote::leave. Errors: as Remote::admit; ended (the session).
     Result<void> admit(const TaggedCall& call, std::string_view method) const;
+    // The same, during a call of the Peers::Host in the caller's session.
+    Result<void> admit_within_session(const TaggedCall& call, std::string_view method) const;
     static tl::unexpected<Error> session_has_ended(const NodeLife& caller);
     HandlerTurns& turns() const { return turns_; }
     static HandlerTurns::Handler::Call handler_of(const TaggedCall& call, std::string_view name);

@@ -44,11 +44,16 @@ void Outbox::add(const commit::Message& message, uint64_t key, Addresses& addres
     crash_place("send", kMessageNames[message.index()]);
 }
 
+void Outbox::finish(const Addresses& addresses, ProtoWriter& packet) const {
+    encode(addresses, packet);
+    packet.high_number(v1::Packet::kPositionFieldNumber, history_.position().value);
+}
+
 void Outbox::write(Session& session, const commit::Message& message, uint64_t key) const {
     ProtoWriter packet;
     Addresses addresses;
     add(message, key, addresses, packet);
-    encode(addresses, packet);
+    finish(addresses, packet);
     session.send_bytes(packet.view(), {}, urgency_of(message));
     crash_place("sent", commit::kMessageNames[message.index()]);
 }
@@ -60,7 +65,7 @@ void Outbox::write(Session& session, std::span<const Letter> letters) const {
         ProtoWriter packet;
         Addresses addresses;
         for (const auto& [to, message, key] : now) add(message, key, addresses, packet);
-        encode(addresses, packet);
+        finish(addresses, packet);
         session.send_bytes(packet.view(), {}, Urgency::question);
         for (const auto& [to, message, key] : now)
             crash_place("sent", commit::kMessageNames[message.index()]);

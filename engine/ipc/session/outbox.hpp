@@ -12,6 +12,7 @@
 #include "ipc/core/effects.hpp"
 #include "ipc/core/wire.hpp"
 #include "ipc/session/session.hpp"
+#include "node/remote/run_history.hpp"
 
 namespace cinnabar::ipc {
 
@@ -23,8 +24,11 @@ class Outbox {
     // Its tasks end before this object is destroyed.
     using RunSoon = std::function<void(std::function<void()> task)>;
 
-    Outbox(NodeId self, RunSoon run_soon, Introduce introduce)
-        : self_(self), run_soon_(std::move(run_soon)), introduce_(std::move(introduce)) {}
+    Outbox(NodeId self, const node::RunHistory& history, RunSoon run_soon, Introduce introduce)
+        : self_(self),
+          history_(history),
+          run_soon_(std::move(run_soon)),
+          introduce_(std::move(introduce)) {}
 
     // Writes in the calling thread, which must not hold what `introduce` takes.
     void write(Session& session, const commit::Message& message, uint64_t key) const;
@@ -36,10 +40,12 @@ class Outbox {
   private:
     void add(const commit::Message& message, uint64_t key, Addresses& addresses,
              ProtoWriter& packet) const;
+    void finish(const Addresses& addresses, ProtoWriter& packet) const;
     void write(Session& session, std::span<const Letter> letters) const;
     void write_posted();
 
     const NodeId self_;
+    const node::RunHistory& history_;
     const RunSoon run_soon_;
     const Introduce introduce_;
     std::mutex writing_;  // It keeps the batches in order.

@@ -44,10 +44,8 @@ void Peers::open(node::Manager& manager, Executor& executor, Setup setup) {
     setup.self.life = manager.life();
     setup.self.can_coordinate = manager.can_coordinate();
     setup.self.restored = manager.restore_check().restored();
-    if (manager.node_log().has_pool()) {
-        setup.self.pool = manager.node_log().pool().short_id();
-        setup.self.file = manager.node_log().pool().file_id();
-    }
+    if (manager.node_log().has_pool()) setup.self.pool = manager.node_log().pool().short_id();
+    setup.self.runs = manager.run_history().earlier_runs();
     std::vector<AddressRecord> logged;
     for (const auto& [lsn, bytes] : manager.node_log().metadata(node::kAddress))
         if (auto record = node::decode_address(bytes))
@@ -56,9 +54,8 @@ void Peers::open(node::Manager& manager, Executor& executor, Setup setup) {
     manager_ = &manager;
     executor_ = &executor;
     setup_ = std::move(setup);
-    outbox_.emplace(manager.life().node, std::bind_front(&Host::post, &host_),
-                    std::bind_front(&Peers::introduce, this));
-    setup_.self.runs = pools_.emplace(manager.node_log()).begin_run(setup_.self);
+    outbox_.emplace(manager.life().node, manager.run_history(),
+                    std::bind_front(&Host::post, &host_), std::bind_front(&Peers::introduce, this));
     core_.emplace(setup_.self, setup_.peers_only, static_cast<SessionEffects&>(*this));
     core_->routes().open(setup_.addresses, logged);
 }
@@ -219,17 +216,11 @@ void Peers::on_taken(SessionId id, const Peer& peer) {
     SessionSlot& slot = *slots_.at(id);
     slot.channel = host_.on_session(slot.session, peer);
     perhaps_in_doubt_.erase(peer.life.node);  // It will inquire.
+    if (peer.life.node.has_log()) manager_->known_pools().accept(peer.life.node, pool_of(peer));
 }
 
-void Peers::on_duplicate(const Peer& peer, const std::string& why) {
-    constexpr size_t kRememberedMax = 1024;
-    if (reported_duplicates_.size() == kRememberedMax) reported_duplicates_.clear();
-    if (reported_duplicates_.insert(peer.salt).second)
-        executor_->run_soon([manager = manager_, why] { manager->reporter().alarm(why); });
-}
-
-bool Peers::awaits_other_pool(const Peer& peer) const {
-    return pools_->is_unrelated(peer) && manager_->remote().transactions_with(peer.life.node) != 0;
+void Peers::alarm(const std::string& text) {
+    executor_->run_soon([manager = manager_, text] { manager->reporter().alarm(text); });
 }
 
 void Peers::meet(Meeting meeting) {
@@ -238,9 +229,11 @@ void Peers::meet(Meeting meeting) {
 
 void Peers::run_meeting(const Meeting& meeting) {
     const Peer& peer = meeting.peer;
-    const Result<void> met = log_address(peer.life.node, meeting.address).and_then([&] {
+    const Result<void> met = log_address(peer.life.node, meeting.address).map([&] {
         (void)log_address(peer.life.node, meeting.better_address);  // No node depends on this one.
-        return manager_->remote().peer_found(peer.life);
+        manager_->run_history().log_run(run_of(setup_.self));
+        manager_->known_pools().save(peer.life.node);
+        manager_->remote().peer_found(peer.life);
     });
     // Such nodes can work together, so that a deployment can move to etcd one node at a time.
     if (met && setup_.self.register_id != 0 && peer.register_id == 0 && peer.life.node.has_log())
@@ -250,7 +243,6 @@ void Peers::run_meeting(const Meeting& meeting) {
     const auto evidence =
         met ? manager_->restore_check().on_session(peer.life, peer.restored) : std::nullopt;
     const Lock lock(mutex_);
-    if (met) pools_->remember(peer);
     if (const auto slot = slots_.find(meeting.session); met && slot != slots_.end())
         slot->second->is_known = true;
     if (core_->on_met(meeting, met) && evidence) {
@@ -282,6 +274,7 @@ void Peers::lose(SessionId id, const NodeLife& peer) {
         const bool was_busy =
             peer.node.has_log() && manager_->remote().transactions_with(peer.node) != 0;
         manager_->remote().peer_lost(peer);
+        manager_->known_pools().save(peer.node);
         const Lock lock(mutex_);
         if (was_busy) perhaps_in_doubt_.insert(peer.node);
         core_->on_lost(peer.node);

@@ -9,6 +9,7 @@
 #include "locks/deadlock_detector.hpp"
 #include "node/driver.hpp"
 #include "node/operator/call_stats.hpp"
+#include "node/remote/known_pools.hpp"
 #include "node/remote/peer_table.hpp"
 #include "wait/waits.hpp"
 
@@ -16,11 +17,12 @@ namespace cinnabar::node {
 
 class Operations {
   public:
-    Operations(Driver& driver, const PeerTable& peers, const DeadlockDetector& deadlocks,
-               const Sharded<CallStats>& call_stats)
+    Operations(Driver& driver, const PeerTable& peers, KnownPools& known_pools,
+               const DeadlockDetector& deadlocks, const Sharded<CallStats>& call_stats)
         : to_(driver.targets()),
           driver_(driver),
           peers_(peers),
+          known_pools_(known_pools),
           deadlocks_(deadlocks),
           call_stats_(call_stats) {}
 
@@ -44,6 +46,7 @@ class Operations {
     const Stepper::Targets& to_;
     Driver& driver_;
     const PeerTable& peers_;
+    KnownPools& known_pools_;
     const DeadlockDetector& deadlocks_;
     const Sharded<CallStats>& call_stats_;
     const Time opened_ = to_.executor.now();

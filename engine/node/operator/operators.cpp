@@ -135,12 +135,16 @@ Result<void> Operations::write_off(NodeId node) {
                     "node " + text_of(node) + " is this node; it cannot forget itself");
     Actions actions;
     bool is_full = false;
+    size_t in_doubt = 0;
     {
         std::lock_guard lock(to_.mutex);
         if (peers_.is_connected(node))
             return fail(Errc::invalid_argument,
                         "node " + text_of(node) + " is reachable and will acknowledge by itself");
         is_full = driver_.step(commit::WriteOff{node}, actions).refusal.has_value();
+        for (const auto& [tid, transaction] : to_.table.machine().transactions())
+            in_doubt += transaction.coordinator().node == node &&
+                        transaction.outcome() == Outcome::undecided;
     }
     driver_.run(std::move(actions));
     if (is_full)
@@ -148,6 +152,13 @@ Result<void> Operations::write_off(NodeId node) {
                                     text_of(node) + ": free some space and try again");
     to_.transport.give_up(node);
     to_.reporter.notice("an operator has forgotten dead node " + text_of(node));
+    // Another pool under that id would report these transactions as aborted.
+    if (in_doubt == 0)
+        known_pools_.forget(node);
+    else
+        to_.reporter.notice("another pool is still refused as node " + text_of(node) +
+                            ", which coordinates transactions that are in doubt here: " +
+                            std::to_string(in_doubt) + "; resolve them, and forget the node again");
     return to_.log.make_durable();
 }
 

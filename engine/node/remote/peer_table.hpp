@@ -1,24 +1,21 @@
-// The other nodes that this node has had a session with.
+// The other nodes that this node has a session with.
 //
-// Owns each peer's latest incarnation, whether it is connected, and its standing transaction, which
-// holds the peer's resources until the session ends. It is changed under the whole mutex, and
-// may be read under that of any shard.
+// Owns each peer's standing transaction, which holds the peer's resources until the session ends.
+// It is changed under the whole mutex, and may be read under that of any shard.
 #pragma once
 
 #include <cstdint>
 #include <unordered_map>
 #include <vector>
 
-#include "cinnabar/result.hpp"
 #include "cinnabar/tid.hpp"
 
 namespace cinnabar::node {
 
 class PeerTable {
   public:
-    // Records the start of a session. Errors: invalid_argument (a later incarnation of the peer was
-    // connected before, so this one runs on a copy of its pool).
-    Result<void> connect(const NodeLife& peer);
+    // Records the start of a session.
+    void connect(NodeId node);
     // Records the end of a session. Returns the standing transaction, if there is one, which the
     // caller must abort.
     [[nodiscard]] Tid disconnect(NodeId node);
@@ -27,7 +24,7 @@ class PeerTable {
 
     // Also answers for kEtcdNode, which does not count as a peer.
     bool is_connected(NodeId node) const;
-    uint64_t connected_count() const;
+    uint64_t connected_count() const { return standing_.size(); }
 
     // Returns an empty Tid if the peer has no standing transaction.
     Tid standing_of(NodeId node) const;
@@ -36,13 +33,8 @@ class PeerTable {
     std::vector<Tid> standing_transactions() const;
 
   private:
-    struct Peer {
-        uint32_t incarnation = 0;
-        bool is_connected = false;
-        Tid standing = {};
-    };
-
-    std::unordered_map<uint64_t, Peer> peers_;  // The key is the node id.
+    // The key is the id of a connected node. Its Tid may be empty.
+    std::unordered_map<uint64_t, Tid> standing_;
     bool is_register_reachable_ = false;
 };
 

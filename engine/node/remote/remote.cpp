@@ -427,14 +427,13 @@ void Remote::undelivered(NodeId to, const commit::Message& message) {
 
 // --- Sessions -----------------------------------------------------------------------------------
 
-Result<void> Remote::peer_found(const NodeLife& peer) {
+void Remote::peer_found(const NodeLife& peer) {
     {
         std::lock_guard lock(to_.mutex);
-        if (auto connected = peers_.connect(peer); !connected) return connected;
+        peers_.connect(peer.node);
     }
     to_.reporter.notice("connected to node " + text_of(peer));
     driver_.submit(commit::PeerFound{peer});
-    return {};
 }
 
 void Remote::peer_lost(const NodeLife& peer) {

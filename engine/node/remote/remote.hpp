@@ -69,8 +69,8 @@ class Remote {
     void receive_in_round(const NodeLife& from, const commit::Message& message, uint64_t proof);
     // There was no session to send the message in. Participants are called elsewhere.
     void undelivered(NodeId to, const commit::Message& message);
-    // Errors: as PeerTable::connect. The transport must then end the session.
-    Result<void> peer_found(const NodeLife& peer);
+    // A session has begun. The transport has checked that the process may use the id.
+    void peer_found(const NodeLife& peer);
     void peer_lost(const NodeLife& peer);
     // Operators see this, and may decide in the place of a register that is not reachable.
     void set_register_reachable(bool is_reachable);

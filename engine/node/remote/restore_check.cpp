@@ -116,7 +116,8 @@ std::optional<RestoreCheck::Evidence> RestoreCheck::on_session(const NodeLife& p
         meet_older_release(peer, previous);
         return {};
     }
-    if (is_checked({node, *restored})) {
+    // A pool that was never restored may follow a restored one that an operator has forgotten.
+    if (*restored == 0 || is_checked({node, *restored})) {
         lock.lock();
         known.restored = *restored;
         known.unanswered.reset();

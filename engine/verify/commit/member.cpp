@@ -216,8 +216,7 @@ NodeLife Member::peer(NodeId id) const {
 
 void Member::meet(NodeId id, const NodeLife& peer) {
     peers_[id] = peer;
-    if (const auto met = manager_->remote().peer_found(peer); !met)
-        cluster_.fail(*this, {}, met.error().message);
+    manager_->remote().peer_found(peer);
 }
 
 void Member::notice_loss(NodeId id) {

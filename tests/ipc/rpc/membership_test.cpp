@@ -45,7 +45,7 @@ class Membership : public StoreNodes {
     }
     static void expect_refusals_and_one_alarm(StoreNode& at) {
         EXPECT_TRUE(soon([&] { return at.node().counters().refused["identity"] > 2; }));
-        EXPECT_TRUE(soon([&] { return at.alarms().starts_with("two nodes have the same id"); }));
+        EXPECT_TRUE(soon([&] { return log_test::contains(at.alarms(), "have the same id"); }));
         EXPECT_EQ(at.node().counters().alarms, 1U);
     }
     void expect_shard_to_get(const std::string& value) {
@@ -70,7 +70,8 @@ TEST_P(Membership, ASecondServerWithAnIdGetsNoCall) {
 TEST_P(Membership, ACloneOfAPoolIsRefusedUntilTheOriginalStops) {
     std::filesystem::copy_file(pool_of(kFront), pool_of(kTwinOfFront));
     const auto twin = start_twin(kTwinOfFront, {kShard});
-    expect_refusals_and_one_alarm(*shard_);
+    EXPECT_TRUE(soon([&] { return log_test::contains(shard_->notices(), "have the same id"); }));
+    EXPECT_FALSE(twin->rpc->wait_for(shard_->address, milliseconds(0)));
     front_.reset();
     must(twin->rpc->wait_for(shard_->address, milliseconds(60'000)));
 }

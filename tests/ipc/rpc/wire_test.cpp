@@ -155,8 +155,9 @@ TEST(Wire, TagsHaveTheBytesOfTheGeneratedCode) {
     call.add_ancestors(9);
     call.set_names_all_ancestors(true);
     call.set_timeout_ms(400);
+    call.set_position(70'000);
     TaggedCall tagged{
-        {{kTid, kOne, kTwo, 4, kThree}, std::chrono::milliseconds(500), 7, 8}, 6, {{9}}};
+        {{kTid, kOne, kTwo, 4, kThree}, std::chrono::milliseconds(500), 7, 8}, 6, {{9}}, {70'000}};
     tagged.call.timeout = std::chrono::milliseconds(400);
     ProtoWriter written, again;
     encode(tagged, written);
@@ -171,6 +172,7 @@ TEST(Wire, TagsHaveTheBytesOfTheGeneratedCode) {
         reply.set_needs_relay(flags == 2);
         reply.set_keeps_turns(flags == 4);
         reply.set_wrote_nothing(flags == 2);
+        reply.set_position(80'000);
         const commit::ReplyTag tag{flags == 1, kCause, {set(reply.add_reports(), 0)}, flags == 2};
         v1::Address& address = *reply.add_addresses();
         address.set_node(3);
@@ -178,12 +180,13 @@ TEST(Wire, TagsHaveTheBytesOfTheGeneratedCode) {
         address.add_via(2);
         written.clear();
         again.clear();
-        encode(tag, {{{3}, {"tcp://a:1", {{2}}}}}, flags == 4, flags == 2, written);
+        encode(tag, {{{3}, {"tcp://a:1", {{2}}}}}, flags == 4, flags == 2, {80'000}, written);
         v1::Reply parsed;  // It packs the list that the codec leaves unpacked.
         ASSERT_TRUE(parsed.ParseFromString(std::string(written.view())));
         EXPECT_EQ(parsed.SerializeAsString(), reply.SerializeAsString());
         const TaggedReply read = decode_reply(reply.SerializeAsString()).value();
-        encode(read.tag, read.addresses, read.keeps_turns, read.wrote_nothing, again);
+        encode(read.tag, read.addresses, read.keeps_turns, read.wrote_nothing, read.position,
+               again);
         EXPECT_EQ(again.view(), written.view());
     }
 }

@@ -11,7 +11,7 @@ target_include_directories(session_mutants PRIVATE ${cinnabar_SOURCE_DIR}/engine
 target_link_libraries(session_mutants PRIVATE cinnabar::node cinnabar_flags cinnabar_rpc_proto)
 set_target_properties(session_mutants PROPERTIES EXPORT_COMPILE_COMMANDS OFF)
 
-cinnabar_test(session SOURCES handshake_test.cpp session_network.cpp simulated_link.cpp
-                              simulated_node.cpp simulation_test.cpp
+cinnabar_test(session SOURCES continuity_test.cpp handshake_test.cpp session_network.cpp
+                              simulated_link.cpp simulated_node.cpp simulation_test.cpp
                               reach_test.cpp strangers_test.cpp ../commit/reader_scenario.cpp
               LIBRARIES session_mutants cluster rpc cinnabar_rpc_proto)

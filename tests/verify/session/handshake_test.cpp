@@ -34,7 +34,7 @@ class Script final : private SessionEffects {
 
     Sessions core;
     bool lacks_memory = false;  // For the next packet.
-    int duplicates = 0;
+    std::vector<std::string> alarms;
     size_t lost_messages = 0;
     std::vector<SessionId> dialled;
     std::map<SessionId, std::string> ended;
@@ -50,8 +50,11 @@ class Script final : private SessionEffects {
     }
     void post(SessionId /*id*/, Letter /*letter*/) override {}
     void end(SessionId id, const std::string& why) override { ended[id] = why; }
+    void end_after_sending(SessionId id) override { ended[id] = "closed"; }
     void start_timer(std::chrono::milliseconds /*time*/, SessionTimer /*timer*/) override {}
-    void on_taken(SessionId /*id*/, const Peer& /*peer*/) override {}
+    void on_taken(SessionId /*id*/, const Peer& peer) override {
+        pools_[peer.life.node] = pool_of(peer);
+    }
     void meet(Meeting meeting) override {
         telling_ = [this, meeting] { core.on_met(meeting, {}); };
     }
@@ -62,14 +65,17 @@ class Script final : private SessionEffects {
     void drop_address_record(Lsn /*record*/) override {}
     void notice(const std::string& /*text*/) override {}
     void count_refusal(node::Refused /*why*/, const Error& /*error*/) override {}
-    void on_duplicate(const Peer& /*peer*/, const std::string& /*why*/) override { ++duplicates; }
-    bool awaits_other_pool(const Peer& /*peer*/) const override { return false; }
+    void alarm(const std::string& text) override { alarms.push_back(text); }
+    std::optional<node::KnownPool> known_pool(NodeId node) const override {
+        return pools_.contains(node) ? std::optional(pools_.at(node)) : std::nullopt;
+    }
     bool is_congested(SessionId /*id*/) const override { return false; }
     bool is_genuine(SessionId /*id*/, const Peer& /*peer*/) const override { return true; }
     bool may_dial(const std::string& /*address*/) const override { return true; }
     uint64_t draw_secret() override { return ++secrets_; }
 
     std::function<void()> telling_;
+    std::map<NodeId, node::KnownPool> pools_;
     uint64_t secrets_ = 0;
 };
 
@@ -85,11 +91,49 @@ constexpr Peer kSecond{.life = {{2}, 1}, .salt = 2}, kThird{.life = {{3}, 1}, .s
 
 TEST(SessionRule, ASecondProcessWithOneIdIsRefusedAndTheFirstKeepsItsSession) {
     expect_rule(Mutant::duplicate_id_accepted, [](Script& script) {
-        const SessionId first = script.accept(kSecond);
-        const SessionId second = script.accept({.life = kSecond.life, .salt = 9});
-        return script.ended[second].starts_with("two nodes have the same id 2") &&
+        const SessionId first = script.accept({.life = {{2}, 1}, .salt = 2, .file = 5});
+        const SessionId second = script.accept({.life = {{2}, 2}, .salt = 9, .file = 6});
+        return script.ended[second].find("two nodes have the same id 2") != std::string::npos &&
                script.core.met({2}).session == first;
     });
+}
+
+TEST(SessionRule, AProcessOnAnotherMachineIsMetWithoutAnAlarmWhenTheOldSessionHasEnded) {
+    Script script;
+    const Peer moved{.life = {{2}, 2}, .salt = 3, .pool = 4, .file = 6};
+    const SessionId first = script.accept({.life = {{2}, 1}, .salt = 2, .pool = 4, .file = 5});
+    for (int attempt = 0; attempt < 3; ++attempt) script.accept(moved);
+    script.core.on_end(first, "nothing was received");
+    script.settle();
+    const SessionId second = script.accept(moved);
+    EXPECT_EQ(script.core.met({2}).session, second);
+    EXPECT_TRUE(script.alarms.empty());
+}
+
+TEST(SessionRule, AnotherPoolIsRefusedWithOneAlarm) {
+    expect_rule(Mutant::other_pool_accepted, [](Script& script) {
+        script.accept({.life = {{2}, 1}, .salt = 2, .pool = 4});
+        SessionId last = kNoSession;
+        for (int attempt = 0; attempt < 3; ++attempt)
+            last = script.accept({.life = {{2}, 2}, .salt = 3, .pool = 5});
+        return script.last_sent[last].refusal().is_other_pool() && script.alarms.size() == 1;
+    });
+}
+
+// The restore has kept the pool's id and its runs.
+TEST(SessionRule, TheOriginalIsRefusedAfterARestoredCopy) {
+    Script script;
+    script.accept({.life = {{2}, 11}, .salt = 2, .restored = 10, .pool = 4});
+    const SessionId id = script.accept({.life = {{2}, 12}, .salt = 3, .restored = 0, .pool = 4});
+    EXPECT_TRUE(script.last_sent[id].has_refusal());
+}
+
+TEST(SessionRule, AnOlderReleaseIsToldOfARefusalByTheLink) {
+    Script script;
+    script.accept({.life = {{2}, 2}, .salt = 2});
+    const SessionId id = script.accept({.life = {{2}, 1}, .salt = 3, .knows_refusals = false});
+    EXPECT_FALSE(script.last_sent.contains(id));
+    EXPECT_TRUE(script.ended[id].starts_with("node 1 refuses node 2")) << script.ended[id];
 }
 
 TEST(SessionRule, AMessageThatHasWaitedForAFailedHandshakeIsReportedAsLost) {
@@ -120,7 +164,7 @@ TEST(SessionRule, OnlyAProcessOnTheSameFileIsARestart) {
         const SessionId restarted = script.accept({.life = {{2}, 2}, .salt = 3, .file = 5});
         script.accept({.life = {{2}, 1}, .salt = 2, .file = 5});  // Its packets are late.
         script.accept({.life = {{2}, 3}, .salt = 4, .file = 6});
-        return script.core.met({2}).session == restarted && script.duplicates == 1;
+        return script.core.met({2}).session == restarted && script.alarms.empty();
     });
 }
 

@@ -20,7 +20,7 @@ void use_sessions(Scenario& scenario, Topology topology, SimulatedNode::Options 
 }
 
 SessionNetwork::SessionNetwork(Cluster& cluster, const Scenario& scenario, Topology topology)
-    : cluster_(cluster) {
+    : cluster_(cluster), register_id_(scenario.registers ? 1 : 0) {
     World& world = cluster.world();
     const Reach blocked = world.chance(0.7) ? Reach::refused : Reach::silent;
     const uint64_t places = scenario.nodes + scenario.clients;
@@ -41,6 +41,12 @@ std::vector<std::string> SessionNetwork::addresses_of(NodeId place) const {
         if (ends.first == place && reach == Reach::configured)
             addresses.push_back(text_of(ends.second));
     return addresses;
+}
+
+uint64_t SessionNetwork::file_of_next_run(NodeId place) {
+    uint64_t& file = files_[place];
+    if (file == 0 || cluster_.world().chance(0.3)) ++file;
+    return file;
 }
 
 void SessionNetwork::dial(Member& from, const std::shared_ptr<SimulatedLink>& link, NodeId place) {

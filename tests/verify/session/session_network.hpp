@@ -36,6 +36,10 @@ class SessionNetwork final : public Network {
 
     // For the nodes. The address of a node is its place.
     std::vector<std::string> addresses_of(NodeId place) const;
+    uint64_t register_id() const { return register_id_; }
+    // As NodePool::file_id. It is the same after a kill. It changes when the machine has restarted,
+    // the pool has moved or its mirror has taken its place.
+    uint64_t file_of_next_run(NodeId place);
     void dial(Member& from, const std::shared_ptr<SimulatedLink>& link, NodeId place);
     // True while no node has died and no link has broken.
     bool is_flawless() const { return cluster_.counts().cuts + cluster_.counts().crashes == 0; }
@@ -63,9 +67,11 @@ class SessionNetwork final : public Network {
     void check_pair(Member& from, Member& to);
 
     Cluster& cluster_;
+    const uint64_t register_id_;
     std::map<std::pair<NodeId, NodeId>, Reach> reach_;  // From the first place to the second.
     std::map<NodeId, std::unique_ptr<SimulatedNode>> nodes_;
     std::map<NodeId, NodeId> redirections_;
+    std::map<NodeId, uint64_t> files_;
     std::vector<const Job*> jobs_;
     Time last_start_;  // Of any node.
 };

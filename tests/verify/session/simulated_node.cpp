@@ -17,9 +17,12 @@ SimulatedNode::SimulatedNode(SessionNetwork& network, Cluster& cluster, Member& 
     tags_.open(member.manager(), [&](std::string_view) { return options.early_vote; });
     server_.open(*this);
     (void)server_.add_handler("job", RpcAsyncHandler(std::bind_front(&SimulatedNode::serve, this)));
-    peers_->open(
-        member.manager(), *this,
-        {{.life = {}, .salt = draw_key()}, network.addresses_of(member.id()), options.peers_only});
+    const ipc::Peer self{.life = {},
+                         .salt = draw_key(),
+                         .register_id = network.register_id(),
+                         .file = member.has_log() ? network.file_of_next_run(member.id()) : 0};
+    peers_->open(member.manager(), *this,
+                 {self, network.addresses_of(member.id()), options.peers_only});
     if (member.has_log() || options.clients_serve) peers_->serves();
 }
 
@@ -105,6 +108,8 @@ std::shared_ptr<ipc::Channel> SimulatedNode::on_session(
 
 void SimulatedNode::on_notice(const std::string& text) {
     const std::string life = text.substr(text.rfind(' ') + 1);
+    if (text.find("waits until its session with another process") != std::string::npos)
+        cluster_.take("a new process waits for the end of the old session");
     if (text.starts_with("connected to node ") && !met_.insert(life).second)
         violate("meets " + life + " again, without having lost it");
     if (!text.starts_with("lost node ")) return;

@@ -42,7 +42,8 @@ TEST(SessionSimulation, AllNodesKeepTheSameAndFindEachOtherAgain) {
          {"relays a session", "replaces a relayed session", "replaces a direct session",
           "an attempt gets no answer", "sends a payload in parts", "is handed over",
           "a pool is restored", "a call ends with cancelled", "a call ends with timed_out",
-          "a call ends with failed", "a caller has gone"})
+          "a call ends with failed", "a caller has gone",
+          "a new process waits for the end of the old session"})
         EXPECT_GT(report.counts.paths[path], 0U) << path;
 }
 
@@ -112,7 +113,7 @@ TEST_P(SessionMutants, AreNoticed) {
     std::cout << report.failure.where << ": " << report.failure.what.substr(0, 200) << "\n";
 }
 
-// The others have cases of their own, above and in handshake_test.cpp.
+// The others have cases of their own, above and in handshake_test.cpp and continuity_test.cpp.
 std::vector<ipc::Mutant> found_by_random_runs() {
     using enum ipc::Mutant;
     std::vector<ipc::Mutant> mutants;
@@ -121,7 +122,8 @@ std::vector<ipc::Mutant> found_by_random_runs() {
     for (const ipc::Mutant other :
          {duplicate_id_accepted, version_not_checked, register_not_checked, tunnel_outlives_carrier,
           no_detour, address_not_logged, other_file_is_restart, address_follows_id,
-          loss_not_reported})
+          loss_not_reported, other_pool_accepted, missing_run_accepted, shorter_run_accepted,
+          old_run_refused})
         std::erase(mutants, other);
     return mutants;
 }

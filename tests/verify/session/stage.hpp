@@ -70,6 +70,7 @@ class Stage : public testing::Test {
     Cluster& cluster() { return cluster_.value(); }
     SessionNetwork& network() const { return *network_; }
     Member& member(uint64_t id) { return cluster().member({id}); }
+    Disk& disk(uint64_t id) { return *disks_.at(id - 1); }
     ipc::Peers& peers(uint64_t id) { return network_->node_of(member(id)).peers(); }
     NodeCounters counters(uint64_t id) { return member(id).manager().operations().counters(); }
     std::vector<TransactionStatus> transactions(uint64_t id) {
