@@ -182,7 +182,9 @@ class Compare(ProgramTest):
                             "ratio", "rate_to_fdatasync", "ratio_to_read", "ratio_to_one_thread",
                             "ratio_to_plain_calls", "ratio_to_grpc")
                         self.assertEqual(change["verdict"], "better" if is_rate else "worse")
-                text = self.ok("bench", "compare", path, path, "--verbose")
+                # A long path cannot be wrapped, so these are short wherever the clone is.
+                text = self.ok("bench", "compare", path.name, path.name, "--verbose",
+                               cwd=path.parent)
                 self.assertLessEqual(max(map(len, text.splitlines())), 80)
 
     def test_new_results_of_a_device_are_compared_with_released_ones(self):

@@ -54,6 +54,7 @@ if(TARGET cinnabar_node_program)
     endif()
     set(programs "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>" "CINNABAR_EXAMPLES="
                  "NODE_WITHOUT_GRPC=$<TARGET_FILE:${without_grpc}>"
+                 "PYTHONPATH=${cinnabar_SOURCE_DIR}/tests"
                  "TROUBLED_DISK=$<TARGET_FILE:troubled_disk>"
                  "COORDINATED_COMMIT=$<TARGET_FILE:coordinated_commit>"
                  "FILLED_LOG=$<TARGET_FILE:filled_log>" "KV_WRITER=$<TARGET_FILE:kv_writer>")

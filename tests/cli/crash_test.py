@@ -2,6 +2,7 @@
 import json
 import os
 import re
+import shlex
 import shutil
 import signal
 import subprocess
@@ -233,7 +234,7 @@ class CrashLog(ProgramTest):
 
     def replayed(self, command):
         """The image that the command gives, which is pasted into a shell as it is."""
-        command = command.replace("cinnabar", PROGRAM, 1)
+        command = command.replace("cinnabar", shlex.quote(PROGRAM), 1)
         done = subprocess.run(command, shell=True, cwd=self.folder, capture_output=True,
                               timeout=60)
         self.assertEqual(done.returncode, OK, done.stderr)

@@ -7,6 +7,7 @@ import re
 import subprocess
 import unittest
 
+from plain_path import plain_path
 from program import CORRUPT, GAPS, IO, IS_FULL_SUITE, OK, VERSION, ProgramTest
 
 LINE = 64
@@ -198,7 +199,7 @@ class Damage(ProgramTest):
             with self.assertRaises(OSError):
                 while True:
                     filler.write(bytes(4096))
-        os.environ["LD_PRELOAD"] = os.environ["BLIND_TO_HOLES"]
+        os.environ["LD_PRELOAD"] = plain_path(os.environ["BLIND_TO_HOLES"])
         self.addCleanup(os.environ.pop, "LD_PRELOAD")
         return page
 

@@ -8,6 +8,7 @@ import subprocess
 import unittest
 
 from disk_path import take_disk_path
+from plain_path import plain_path
 from program import (CORRUPT, GAPS, IO, LOCKED, OK, PROGRAM, REFUSED, TIMEOUT_S, USAGE,
                      ProgramTest)
 
@@ -59,7 +60,8 @@ class Sentences(ProgramTest):
         """It may have reached the file or not; nobody is told that it did not."""
         take_disk_path(self, self.folder)
         self.create()
-        environment = dict(os.environ, LD_PRELOAD=os.environ["FAILING_MSYNC"], FAIL_MSYNC="60")
+        environment = dict(os.environ, LD_PRELOAD=plain_path(os.environ["FAILING_MSYNC"]),
+                           FAIL_MSYNC="60")
         done = subprocess.run([PROGRAM, "append", self.pool, "--stream", "s"],
                               input=b"".join(b"%d\n" % number for number in range(1, 101)),
                               stdout=subprocess.PIPE, stderr=subprocess.PIPE, timeout=TIMEOUT_S,
@@ -80,7 +82,7 @@ class Sentences(ProgramTest):
         for failing in range(1, 60):
             with open(self.pool, "wb") as file:
                 file.write(sound)
-            environment = dict(os.environ, LD_PRELOAD=os.environ["FAILING_MSYNC"],
+            environment = dict(os.environ, LD_PRELOAD=plain_path(os.environ["FAILING_MSYNC"]),
                                FAIL_MSYNC=str(failing))
             done = subprocess.run([PROGRAM, "append", self.pool, "--stream", "s", "--force",
                                    "end"], input=THREE, stdout=subprocess.PIPE,

@@ -10,11 +10,12 @@ import time
 import unittest
 
 from nodes import DIRECT_CONFIG, METRICS, NodesTest
+from plain_path import plain_path
 from program import IO, LOCKED, OK, PROGRAM, USAGE
 
 AT_NODE = "--node", "ipc://9", "--plain-text"
 HEALTH = 'health = "127.0.0.1:0"\n'
-TROUBLED_DISK = {"LD_PRELOAD": os.environ["TROUBLED_DISK"]}
+TROUBLED_DISK = {"LD_PRELOAD": plain_path(os.environ["TROUBLED_DISK"])}
 
 
 class Notifications(NodesTest):

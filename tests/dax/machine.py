@@ -82,7 +82,7 @@ def libraries_of(program):
     said = subprocess.run(["ldd", program], check=True, capture_output=True, text=True).stdout
     if "not found" in said:
         raise Failure(f"ldd {program}:\n{said}")
-    return {word for word in said.split() if word.startswith("/")}
+    return set(re.findall(r"^\s*(?:\S+ => )?(/.*) \(0x\w+\)$", said, re.MULTILINE))
 
 
 def pack(archive, root, names, *options):

@@ -151,9 +151,11 @@ def test_a_kill_at_each_msync_leaves_whole_appends(ours, build, as_disk):
     if as_disk:
         ours = functools.partial(ours, CINNABAR_TEST_AS_DISK="1")
 
+    # LD_PRELOAD cannot hold a path with a space.
+    library = os.open(build / "tests/bindings/libdying_msync.so", os.O_RDONLY)
+
     def killed(path, words, at):
-        return ours(path, words, DIE_AT=str(at),
-                    LD_PRELOAD=build / "tests/bindings/libdying_msync.so")
+        return ours(path, words, DIE_AT=str(at), LD_PRELOAD=f"/proc/{os.getpid()}/fd/{library}")
 
     ours("torn", f"{CREATE} append:5 close")
     for at in itertools.count(1):  # until an append is torn: the next one rewrites

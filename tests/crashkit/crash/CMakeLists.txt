@@ -58,6 +58,7 @@ if(TARGET cinnabar_program AND NOT CINNABAR_SANITIZE)
     add_test(NAME kit.page
              COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/page_test.py)
     set(programs "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>"
+                 "PYTHONPATH=${cinnabar_SOURCE_DIR}/tests"
                  "LEDGER=$<TARGET_FILE:ledger>" "REDO=$<TARGET_FILE:redo>"
                  "HASH_MAP=$<TARGET_FILE:hash_map>")
     set_tests_properties(kit.crash_run kit.crash_run_end kit.crash_run_mapped kit.crash_run_recovery

@@ -6,10 +6,12 @@ import tempfile
 import time
 import unittest
 
-PROGRAM = os.environ["CINNABAR_PROGRAM"]
-LEDGER = os.environ["LEDGER"]
+from plain_path import plain_path
+
+PROGRAM = plain_path(os.environ["CINNABAR_PROGRAM"])
+LEDGER = plain_path(os.environ["LEDGER"])
 LIGHT = LEDGER + "_light"  # It only checks, and starts faster.
-REDO = os.environ["REDO"]
+REDO = plain_path(os.environ["REDO"])
 OK, USAGE, IO, VIOLATION = 0, 1, 2, 8
 
 

@@ -9,8 +9,9 @@ from pathlib import Path
 from unittest import mock
 
 from crash_run import CrashRun, IO, OK, PROGRAM, USAGE, VIOLATION
+from plain_path import plain_path
 
-HASH_MAP = os.environ["HASH_MAP"]
+HASH_MAP = plain_path(os.environ["HASH_MAP"])
 PYTHON = sys.executable + " -S"
 
 PROLOGUE = """

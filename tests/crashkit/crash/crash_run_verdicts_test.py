@@ -9,8 +9,9 @@ import sys
 import unittest
 
 from crash_run import CrashRun, OK, PROGRAM, USAGE, VIOLATION
+from plain_path import plain_path
 
-COUNTER = os.environ["JOB_COUNTER"]
+COUNTER = plain_path(os.environ["JOB_COUNTER"])
 READS_INPUT = f"{COUNTER} check"
 READS_FILE = f"cat notes/done 2>/dev/null | {COUNTER} check"
 # Each is a workload and its checker. ORDER becomes "right" or "early".

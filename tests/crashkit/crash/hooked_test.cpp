@@ -85,7 +85,7 @@ std::string line_of_code(const std::string& place) {
     const size_t begin = place.find('+') + 1;
     const std::string offset = place.substr(begin, place.find(' ', begin) - begin);
     const std::string command =
-        "addr2line -e " + std::filesystem::read_symlink("/proc/self/exe").string() + " " + offset;
+        "addr2line -e '" + std::filesystem::read_symlink("/proc/self/exe").string() + "' " + offset;
     std::FILE* said = ::popen(command.c_str(), "r");
     char text[1024] = {};
     if (said == nullptr || std::fgets(text, sizeof text, said) == nullptr) return "";

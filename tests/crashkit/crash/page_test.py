@@ -10,8 +10,10 @@ import sys
 import tempfile
 import unittest
 
+from plain_path import plain_path
+
 PROGRAM = os.environ["CINNABAR_PROGRAM"]
-LEDGER = os.environ["LEDGER"]
+LEDGER = plain_path(os.environ["LEDGER"])
 SKIPPED = 77  # as ctest has been told
 
 BROWSER = next(filter(None, map(shutil.which, (

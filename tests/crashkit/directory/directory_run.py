@@ -8,7 +8,9 @@ import time
 import unittest
 from pathlib import Path
 
-PROGRAM = os.environ["CINNABAR_PROGRAM"]
+from plain_path import plain_path
+
+PROGRAM = plain_path(os.environ["CINNABAR_PROGRAM"])
 OK, USAGE, IO, REFUSED, VIOLATION = 0, 1, 2, 7, 8
 FULL = os.environ.get("CINNABAR_TEST_FULL") == "1"
 

@@ -4,8 +4,9 @@ import unittest
 
 from directory_run import FAIL, FULL, OK, PROGRAM, VIOLATION, DirectoryRun
 from disk_path import take_disk_path
+from plain_path import plain_path
 
-WITHOUT_FSYNC = f"LD_PRELOAD={os.environ['LOST_FSYNC']} "
+WITHOUT_FSYNC = f"LD_PRELOAD={plain_path(os.environ['LOST_FSYNC'])} "
 BUDGET = ("--seconds", "30" if FULL else "4", "--fixes", "0", "--violations", "1", *FAIL)
 
 # Record N says N. The workload prints "saved N" once a backup has it. The folder must be sound, and

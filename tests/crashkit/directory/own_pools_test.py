@@ -4,8 +4,9 @@ import unittest
 
 from directory_run import FAIL, FULL, OK, PROGRAM, VIOLATION, DirectoryRun
 from disk_path import take_disk_path
+from plain_path import plain_path
 
-WITHOUT_FSYNC = f"LD_PRELOAD={os.environ['LOST_FSYNC']} "
+WITHOUT_FSYNC = f"LD_PRELOAD={plain_path(os.environ['LOST_FSYNC'])} "
 CREATE = f"{PROGRAM} create db/pool --size 8M --segment-size 256K"
 ADD_STREAM = f"{PROGRAM} stream add db/pool s"
 APPEND = f"{PROGRAM} append db/pool --stream s --ack records"

@@ -6,6 +6,7 @@ import unittest
 
 from directory_run import FULL, OK, VIOLATION, DirectoryRun
 from disk_path import take_disk_path
+from plain_path import plain_path
 
 CHECK = """f() { promised=$(awk '/^forced/ { n = $2 + 1 } /^appended/ { n++ } END { print n + 0 }')
     said=$(cd "$1" && %s 0) || { echo "$said"; exit 1; }
@@ -22,6 +23,7 @@ class OwnRestarts(DirectoryRun):
     def restart(self, code, program, workload, verb, kinds="sync,kill"):
         """Each crash point gets the image in which nothing survives."""
         self.shell(f"cd db; {program} create {workload}")
+        program = plain_path(program)
         text = self.crash(code, f"cd db; exec {program} {verb} 4", CHECK % f"{program} {verb}",
                           "--fail", kinds, "--restart", "--seconds", "1", "--images", "1",
                           "--fail-runs", "100" if FULL or code != OK else "4",

@@ -10,8 +10,10 @@ import time
 import unittest
 
 from directory_run import CHECK_REPLACED, FULL, OK, PYTHON, VIOLATION, DirectoryRun
+from plain_path import plain_path
 
-STORES, STATIC_WRITER = os.environ["STORES"], os.environ["STATIC_WRITER"]
+STORES = plain_path(os.environ["STORES"])
+STATIC_WRITER = plain_path(os.environ["STATIC_WRITER"])
 FIRST_VIOLATIONS = () if FULL else ("--violations", "2", "--fixes", "0")
 
 CHECK_SQLITE = """f() { n=$(wc -l); said=$(sqlite3 "$1/db" "pragma integrity_check;

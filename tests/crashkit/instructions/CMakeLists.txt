@@ -11,4 +11,6 @@ foreach(part coverage large_pools operations programs structures tokens ways)
     set_tests_properties(instructions.${part} PROPERTIES LABELS crash TIMEOUT 3000
                          SKIP_REGULAR_EXPRESSION "Ran 0 tests in [0-9.]+s\n+OK .skipped"
                          ENVIRONMENT "CINNABAR_PROGRAM=$<TARGET_FILE:cinnabar_program>")
+    set_property(TEST instructions.${part} APPEND PROPERTY ENVIRONMENT
+                 PYTHONPATH=${cinnabar_SOURCE_DIR}/tests)
 endforeach()

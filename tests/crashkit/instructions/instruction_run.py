@@ -7,7 +7,9 @@ import tempfile
 import unittest
 from pathlib import Path
 
-PROGRAM = os.environ["CINNABAR_PROGRAM"]
+from plain_path import plain_path
+
+PROGRAM = plain_path(os.environ["CINNABAR_PROGRAM"])
 HERE = Path(__file__).resolve().parent
 REPOSITORY = HERE.parents[2]
 IS_FULL = os.environ.get("CINNABAR_TEST_FULL") == "1"

@@ -5,8 +5,9 @@ import unittest
 
 from directory_run import FULL, OK, PROGRAM, VIOLATION, DirectoryRun
 from disk_path import take_disk_path
+from plain_path import plain_path
 
-STORE = os.environ["KEY_VALUE_CRASH"]
+STORE = plain_path(os.environ["KEY_VALUE_CRASH"])
 BUDGET = ("--seconds", "30" if FULL else "1", "--recovery-crashes", "40" if FULL else "0",
           "--fixes", "0", "--violations", "1")
 FAILURES = (("--fail", "sync,write,kill", "--restart", "--fail-runs", "40") if FULL else
