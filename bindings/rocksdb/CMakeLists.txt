@@ -1,7 +1,7 @@
 # RocksDB's write-ahead log in a pool. The stored forms need no RocksDB, so the command line can
 # export a database whatever version is installed.
 add_library(cinnabar_wal_pool STATIC
-            database.cpp manifest.cpp markers.cpp plain_files.cpp wal_pool.cpp)
+            database.cpp lock_folder.cpp manifest.cpp markers.cpp plain_files.cpp wal_pool.cpp)
 set_target_properties(cinnabar_wal_pool PROPERTIES POSITION_INDEPENDENT_CODE ON)
 target_include_directories(cinnabar_wal_pool INTERFACE .. PUBLIC ${cinnabar_SOURCE_DIR}/engine)
 target_link_libraries(cinnabar_wal_pool PUBLIC cinnabar::log PRIVATE cinnabar_flags)

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "cinnabar/copy.hpp"
+#include "lock_folder.hpp"
 #include "manifest.hpp"
 
 namespace cinnabar::rocks {
@@ -14,7 +15,8 @@ namespace {
 namespace fs = std::filesystem;
 
 bool has_wal_file(const Path& folder) {
-    return std::any_of(fs::directory_iterator(folder), {}, is_wal_name);
+    return std::any_of(fs::directory_iterator(folder), {},
+                       [](const Path& entry) { return is_wal_name(wal_file_of(entry)); });
 }
 
 // With the wrong wal_dir, RocksDB would ignore the live files, and their space would be released.
@@ -35,7 +37,7 @@ void check_wal_folder(WalPool& pool, const Path& pool_path, const Owner& owner,
 std::map<Path, uint64_t> replace_placeholders(WalPool& pool, const Path& folder) {
     std::map<Path, uint64_t> sizes;
     for (const auto& [file, wal] : Placeholder::all_in(folder))
-        sizes[file] = copy_out(pool, wal, file, file);
+        sizes[file] = copy_out(pool, wal, file);
     return sizes;
 }
 
@@ -95,12 +97,12 @@ void set_aside(const Path& pool, const std::string& suffix) {
 }
 
 // The copy is a precaution. If its failure left the placeholder, a repair would replay the file.
-void move_to_lost(WalPool& pool, const Placeholder& wal, const Path& file, const Path& like) {
+void move_to_lost(WalPool& pool, const Placeholder& wal, const Path& file) {
     (void)caught_any([&] {
         fs::create_directory(folder_of(file) / "lost");
-        copy_out(pool, wal, like, folder_of(file) / "lost" / file.filename());
+        copy_out(pool, wal, folder_of(file) / "lost" / file.filename());
     });
-    if (Placeholder::read(file)) fs::remove(file);
+    if (Placeholder::read(file)) fs::remove(entry_of(file));
 }
 
 // Without CURRENT no token proves whose pool it is, so only the operator can ask for this.
@@ -113,7 +115,11 @@ Exported export_without_current(const Path& pool, const Path& folder, Path wal_f
             quoted(folder) + " is not a RocksDB database: it has no file CURRENT or IDENTITY");
     check_no_other_user(owner, pool, folder, "use a copy of the pool");
     const os::Descriptor lock = lock_database(folder);
-    if (owner.accepts(kNoToken)) return {};
+    if (owner.accepts(kNoToken)) {
+        // An earlier export from this pool may have ended just before this step.
+        if (is_same(owner.database, folder)) remove_unneeded_lock_folder(folder);
+        return {};
+    }
     if (is_same(wal_folder, folder))
         wal_folder = wal_folder_of(owner, pool, folder).value_or(folder);
     Exported exported{{}, source.corruption()};
@@ -126,17 +132,18 @@ Exported export_without_current(const Path& pool, const Path& folder, Path wal_f
         if (is_older && !placeholders.contains(wal.id)) continue;  // It was flushed since.
         Path file = wal_folder / name;
         if (flushed.contains(name)) {
-            move_to_lost(source, wal, file, folder / "IDENTITY");
+            move_to_lost(source, wal, file);
             continue;
         }
         if (placeholders.contains(wal.id))
             file = placeholders[wal.id];
-        else if (name.empty() || fs::exists(file))  // A repair can replay a write twice.
+        else if (name.empty() || fs::exists(entry_of(file)))  // A repair can replay a write twice.
             file = wal_folder / (std::to_string(number++) + ".log");
-        exported.sizes[file] = copy_out(source, wal, folder / "IDENTITY", file);
+        exported.sizes[file] = copy_out(source, wal, file);
     }
     owner.tokens = {kNoToken, kNoToken};
     if (!exported.corruption) WalPool({pool}, WalPool::Access::write).set_owner(owner);
+    remove_unneeded_lock_folder(folder);
     return exported;
 }
 
@@ -184,20 +191,20 @@ void Database::restore_placeholders(bool invents_names) {
     for (const auto& [name, wal] : pool_->written_files(owner_.pool_id)) {
         if (name.empty() && number == 0) continue;
         const Path file = *folder / (name.empty() ? std::to_string(number++) + ".log" : name);
-        if (!fs::exists(file)) {
-            restored_.push_back(file);
-        } else if (const auto found = Placeholder::read(file)) {
+        if (const auto found = Placeholder::read(file)) {
             // The file of another pool differs in both numbers.
             if ((found->pool_id == wal.pool_id) == (found->id == wal.id)) continue;
+        } else if (!fs::exists(file)) {
+            restored_.push_back(file);  // A corrupt placeholder counts as missing.
         } else if (fs::file_size(file) > wal.text().size()) {
             continue;  // An export was interrupted.
         }
-        replace_file(file, current_, wal.text());
+        wal.write(file, current_);
     }
 }
 
 void Database::remove_restored() {
-    for (const Path& file : std::exchange(restored_, {})) fs::remove(file);
+    for (const Path& file : std::exchange(restored_, {})) fs::remove(entry_of(file));
 }
 
 // A killed process may have left changes of the directories that are not durable yet.
@@ -209,10 +216,12 @@ void Database::claim(const Path& wal_folder) {
     std::set<uint64_t> live;
     for (const auto& [file, wal] : Placeholder::all_in(wal_folder)) {
         // The pool may have lost the first record of an empty file.
-        if (pool_->size_of(wal) == 0)
-            replace_file(file, file, "");
-        else
+        if (pool_->size_of(wal) == 0) {
+            copy_out(*pool_, wal, file);
+        } else {
+            hide_placeholder(file);
             live.insert(wal.id);
+        }
     }
     for (const Path& folder : {folder_, wal_folder}) {
         sync_folder(folder);
@@ -243,9 +252,8 @@ std::optional<Placeholder> Database::create_wal(const Path& file) {
     const std::optional<Placeholder> wal = pool_->create(owner_.pool_id, file);
     lock.unlock();
     if (!wal) return {};
-    Result<void> written =
-        caught_any([&] { replace_file(file, current_, wal->text()); });  // Rule 3.
-    if (!written && !fs::exists(file)) release_wal(file, *wal);
+    Result<void> written = caught_any([&] { wal->write(file, current_); });  // Rule 3.
+    if (!written && !fs::exists(entry_of(file))) release_wal(file, *wal);
     value_of(std::move(written));
     return wal;
 }
@@ -266,7 +274,7 @@ void Database::set_flushed_wals_aside() {
     for (const auto& [file, wal] : Placeholder::all_in(*folder)) {
         if (!flushed.contains(file) || !caught_any([&, old = wal] { pool_->size_of(old); }))
             continue;
-        move_to_lost(*pool_, wal, file, file);
+        move_to_lost(*pool_, wal, file);
         release_wal(file, wal);
     }
 }
@@ -278,8 +286,8 @@ void Database::set_unlisted_wals_aside(const Path& wal_folder) {
     if (!pool_->is_older_than(wal_folder, pool_id)) return;
     for (const auto& [name, wal] : pool_->written_files(pool_id)) {
         const Path file = wal_folder / name;
-        if (name.empty() || fs::exists(file)) continue;
-        move_to_lost(*pool_, wal, file, current_);
+        if (name.empty() || fs::exists(entry_of(file))) continue;
+        move_to_lost(*pool_, wal, file);
         release_wal(file, wal);
     }
 }
@@ -307,10 +315,17 @@ std::map<Path, uint64_t> Database::export_wals(const Path& wal_folder) {
     return sizes;
 }
 
-uint64_t copy_out(WalPool& pool, const Placeholder& wal, const Path& from, const Path& to) {
+uint64_t copy_out(WalPool& pool, const Placeholder& wal, const Path& to) {
     WalCursor cursor{wal};
-    replace_file(to, from, [&] { return pool.read(cursor); });
+    unhide_placeholder(to);
+    replace_file(to, pool.ownership(), [&] { return pool.read(cursor); });
     return cursor.offset;
+}
+
+void remove_unneeded_lock_folder(const Path& folder) {
+    if (CurrentFile::read(folder / "CURRENT").token == kNoToken &&
+        Placeholder::all_in(folder).empty())
+        remove_lock_folder(folder);
 }
 
 std::map<Path, Placeholder> deleted_placeholders(WalPool& pool, const Path& pool_path,
@@ -321,7 +336,7 @@ std::map<Path, Placeholder> deleted_placeholders(WalPool& pool, const Path& pool
     if (const auto wal_folder = wal_folder_of(owner, pool_path, folder))
         for (const auto& [name, wal] : pool.written_files(owner.pool_id))
             if (const Path file = *wal_folder / name;
-                !name.empty() && read_head(file).value_or("").empty() &&
+                !name.empty() && !Placeholder::read(file) && read_head(file).value_or("").empty() &&
                 caught_any([&, listed = wal] { pool.size_of(listed); }))
                 deleted[file] = wal;
     return deleted;
@@ -342,6 +357,7 @@ Exported export_database(const Path& pool, const Path& folder, const Path& wal_f
     const os::Descriptor lock = lock_database(folder);
     if (current.token == kNoToken && Placeholder::all_in(wal_folder).empty()) {
         sync_folder(folder);  // An earlier export may have failed in its last sync.
+        remove_lock_folder(folder);
         return {};
     }
     if (!has_wal_file(wal_folder)) (void)caught_any([&] { Database({pool}, folder, salvage); });
@@ -359,10 +375,13 @@ Exported export_database(const Path& pool, const Path& folder, const Path& wal_f
             Exported exported{replace_placeholders(damaged, wal_folder), damaged.corruption()};
             sync_folder(wal_folder);
             replace_file(path, path, current.original);
+            remove_lock_folder(folder);
             return exported;
         }
     }
-    return {Database({pool}, folder).export_wals(wal_folder), {}};
+    Exported exported{Database({pool}, folder).export_wals(wal_folder), {}};
+    remove_lock_folder(folder);
+    return exported;
 }
 
 void abandon_pool(const Path& pool, const Path& folder, const Error& refusal, bool is_repair) {
@@ -405,7 +424,7 @@ void abandon_pool(const Path& pool, const Path& folder, const Error& refusal, bo
                     "of a new pool, which loses the writes since the last flush");
         for (const auto& [file, wal] : wals)
             if (damaged && caught_any([&, lost = wal] { damaged->size_of(lost); }))
-                copy_out(*damaged, wal, file, file);
+                copy_out(*damaged, wal, file);
         set_aside(pool, is_unmatched ? ".unmatched" : ".corrupt");
     }
     if (current.token != kNoToken) replace_file(path, path, current.original);

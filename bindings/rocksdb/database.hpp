@@ -5,6 +5,7 @@
 //   1. The pool accepts a token before CURRENT has it, and the old one until CURRENT is durable.
 //   2. CURRENT has a token before the first placeholder exists, and until the last is replaced.
 //   3. A placeholder is durably gone before its WAL is released. The pool restores a lost one.
+//   4. LOCK is a directory before a placeholder is created, and until CURRENT loses its token.
 #pragma once
 
 #include <memory>
@@ -59,8 +60,12 @@ class Database {
 // Throws `not_found` if the database has its WAL in a pool, and this file is missing or empty.
 void check_pool_exists(const Path& pool, const Path& folder);
 
-// Writes the content of the placeholder `from` to an ordinary file, durably. Returns its size.
-uint64_t copy_out(WalPool& pool, const Placeholder& wal, const Path& from, const Path& to);
+// Writes a WAL to an ordinary file that is as private as the pool, durably. That replaces a
+// placeholder of `to`. Returns the size.
+uint64_t copy_out(WalPool& pool, const Placeholder& wal, const Path& to);
+
+// Lets RocksDB without the plugin lock the database again, unless that would break rule 4.
+void remove_unneeded_lock_folder(const Path& folder);
 
 // The placeholders that another program has deleted from a closed database, for a read-only open.
 std::map<Path, Placeholder> deleted_placeholders(WalPool& pool, const Path& pool_path,

@@ -8,7 +8,6 @@
 #include <utility>
 
 #include "os/durable_file.hpp"
-#include "os/ownership.hpp"
 
 namespace cinnabar::rocks {
 
@@ -21,11 +20,11 @@ T or_io_error(Result<T> result) {
     return value_of(std::move(result));
 }
 
+}  // namespace
+
 void check_call(bool has_worked, const char* verb, const Path& path) {
     if (!has_worked) or_io_error<void>(os::failed_to(verb, path));
 }
-
-}  // namespace
 
 Path folder_of(const Path& file) {
     return file.has_parent_path() ? file.parent_path() : ".";
@@ -48,20 +47,21 @@ std::optional<std::string> read_head(const Path& path) {
     return head;
 }
 
-void replace_file(const Path& path, const Path& like, const std::function<std::string()>& next) {
+void replace_file(const Path& path, const std::optional<os::Ownership>& ownership,
+                  const std::function<std::string()>& next) {
     const auto write = [&](const os::File& file) {
-        if (const auto model = os::ownership_of(like)) os::set_ownership(file, *model);
+        if (ownership) os::set_ownership(file, *ownership);
         Result<void> done;
         uint64_t offset = 0;
         for (std::string piece; done && !(piece = next()).empty(); offset += piece.size())
             done = file.write(offset, std::as_bytes(std::span(piece)));
         return done;
     };
-    or_io_error(os::replace_file(path, path.native() + ".cinnabar-new", 0666, write));
+    or_io_error(os::replace_file(path, path.native() + ".cinnabar-new", 0600, write));
 }
 
 void replace_file(const Path& path, const Path& like, std::string content) {
-    replace_file(path, like, [&] { return std::exchange(content, {}); });
+    replace_file(path, os::ownership_of(like), [&] { return std::exchange(content, {}); });
 }
 
 void sync_folder(const Path& path) {
@@ -71,19 +71,6 @@ void sync_folder(const Path& path) {
 void sync_name_of_folder(const Path& path) {
     const Result<void> synced = os::sync_directory(path / "..");
     if (!synced && synced.error().code != Errc::permission) or_io_error(synced);
-}
-
-os::Descriptor lock_database(const Path& folder) {
-    const Path path = folder / "LOCK";
-    os::Descriptor file = os::Descriptor::open(path, O_WRONLY | O_CREAT, 0666);
-    check_call(file.valid(), "open", path);
-    struct flock whole = {};
-    whole.l_type = F_WRLCK;
-    const bool is_locked = ::fcntl(file.get(), F_OFD_SETLK, &whole) == 0;
-    if (!is_locked && (errno == EAGAIN || errno == EACCES))
-        throw_error(Errc::locked, "the database " + quoted(folder) + " is open: close it first");
-    check_call(is_locked, "lock", path);
-    return file;
 }
 
 }  // namespace cinnabar::rocks

@@ -11,10 +11,14 @@
 #include "base/throwing.hpp"
 #include "cinnabar/result.hpp"
 #include "os/file.hpp"
+#include "os/ownership.hpp"
 
 namespace cinnabar::rocks {
 
 using Path = std::filesystem::path;
+
+// Throws `io` or `disk_full`, with the cause from errno, unless the call has worked.
+void check_call(bool has_worked, const char* verb, const Path& path);
 
 Path folder_of(const Path& file);
 // False if either does not exist or is closed to this user, as the original of a copied database
@@ -24,13 +28,13 @@ bool is_same(const Path& one, const Path& other);
 // The first 16 KiB of a file, or nothing if there is no such file.
 std::optional<std::string> read_head(const Path& path);
 // Writes the pieces that `next` returns, up to an empty one. The file is replaced atomically and
-// durably, and gets the mode and, if permitted, the owner of the file `like`.
-void replace_file(const Path& path, const Path& like, const std::function<std::string()>& next);
+// durably. It gets the given mode and, if permitted, the owner. Without them it is private.
+void replace_file(const Path& path, const std::optional<os::Ownership>& ownership,
+                  const std::function<std::string()>& next);
+// The same with the ownership of the file `like`.
 void replace_file(const Path& path, const Path& like, std::string content);
 void sync_folder(const Path& path);
 // Syncs the folder's parent, unless that is unreadable or its file system cannot sync a directory.
 void sync_name_of_folder(const Path& path);
-// Takes the lock that RocksDB holds on an open database, until the result is destroyed.
-os::Descriptor lock_database(const Path& folder);
 
 }  // namespace cinnabar::rocks

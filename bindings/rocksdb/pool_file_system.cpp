@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "database.hpp"
+#include "lock_folder.hpp"
 #include "refused_folders.hpp"
 #include "wal_files.hpp"
 #include "wal_source.hpp"
@@ -36,16 +37,18 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
     // --- The database ---
 
     IOStatus LockFile(File name, Io io, rocksdb::FileLock** lock, Debug debug) override {
-        IOStatus status = target()->LockFile(name, io, lock, debug);
-        if (!status.ok() || Path(name).filename() != "LOCK") return status;
-        if (const auto opened = caught_any([&] { open_database(folder_of(name), *lock); }); !opened)
-            refused_.add({*lock, folder_of(name), opened.error()});
+        if (Path(name).filename() != "LOCK") return target()->LockFile(name, io, lock, debug);
+        const Path folder = folder_of(name);
+        IOStatus status =
+            guarded([&] { return target()->LockFile(lock_file_of(folder), io, lock, debug); });
+        if (!status.ok()) return status;
+        if (const auto opened = caught_any([&] { open_database(folder, *lock); }); !opened)
+            refused_.add({*lock, folder, opened.error()});
         return status;
     }
 
     IOStatus UnlockFile(rocksdb::FileLock* lock, Io io, Debug debug) override {
-        if (std::lock_guard guard(mutex_); database_ && lock == lock_)
-            (void)caught_any([&] { std::exchange(database_, nullptr)->close(); });
+        (void)caught_any([&] { close_database(lock); });
         refused_.remove(lock);
         return target()->UnlockFile(lock, io, debug);
     }
@@ -70,7 +73,10 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
                     begin_repair(*refusal);
             refused_.check(name);
             const auto open = database();
-            const auto wal = open && is_live_wal(name) ? open->create_wal(name) : std::nullopt;
+            if (!open || !is_live_wal(name))
+                return target()->NewWritableFile(name, options, file, debug);
+            if (IOStatus kept_out = keep_others_out(); !kept_out.ok()) return kept_out;
+            const auto wal = open->create_wal(name);
             if (!wal) return target()->NewWritableFile(name, options, file, debug);
             *file = std::make_unique<WalWriter>(open->pool(), *wal, options);
             return IOStatus::OK();
@@ -92,13 +98,18 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
         return guarded([&] {
             const auto refusal = refused_.find(name);
             if (refusal && refusal->is_reported) refused_.check(name);
+            // DestroyDB ends with this, and a restore deletes all entries of the directory.
+            if (Path(name).filename() == "LOCK" && has_lock_folder(folder_of(name))) {
+                remove_lock_folder(folder_of(name));
+                return IOStatus::OK();
+            }
             const auto open = refusal ? nullptr : database();
             if (marked_current(name)) {
                 if (!database()) free_pool_of(folder_of(name));
                 if (open && is_same(open->folder(), folder_of(name))) open->disown();
             }
             const auto wal = Placeholder::read(name);
-            IOStatus status = target()->DeleteFile(name, io, debug);
+            IOStatus status = target()->DeleteFile(wal ? entry_of(name).native() : name, io, debug);
             if (status.ok() && wal && open) open->release_wal(name, *wal);
             return status;
         });
@@ -123,15 +134,17 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
                 sync_folder(folder_of(to));  // RocksDB has not synced the new manifest's name.
             }
             const auto wal = Placeholder::read(from);
-            if (!wal || is_same(from, to)) return target()->RenameFile(from, to, io, debug);
+            if (!wal) return target()->RenameFile(from, to, io, debug);
+            const Path entry = entry_of(from);
+            if (is_same(entry, entry_of(to))) return IOStatus::OK();
             if (is_repair && !caught_any([&] { pool()->size_of(*wal); })) {
                 if (const auto open = database()) open->set_unlisted_wals_aside(folder_of(from));
-                return target()->RenameFile(from, to, io, debug);
+                return target()->RenameFile(entry, to, io, debug);
             }
             if (to.ends_with(".trash"))  // SstFileManager deletes it later.
-                replace_file(to, from, "");
+                replace_file(to, entry, "");
             else
-                copy_out(*pool(), *wal, from, to);
+                copy_out(*pool(), *wal, to);
             return DeleteFile(from, io, debug);
         });
     }
@@ -176,10 +189,27 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
         });
     }
 
+    IOStatus FileExists(File name, Io io, Debug debug) override {
+        return guarded([&] {
+            return placeholder_at(name) ? IOStatus::OK() : target()->FileExists(name, io, debug);
+        });
+    }
+
+    IOStatus GetFileModificationTime(File name, Io io, uint64_t* time, Debug debug) override {
+        return guarded([&] {
+            const Path entry = Placeholder::read(name) ? entry_of(name) : Path(name);
+            return target()->GetFileModificationTime(entry, io, time, debug);
+        });
+    }
+
     IOStatus GetChildren(File folder, Io io, std::vector<std::string>* names,
                          Debug debug) override {
         return guarded([&] {
             IOStatus status = target()->GetChildren(folder, io, names, debug);
+            for (std::string& name : *names)
+                if (const Path file = wal_file_of(name);
+                    file != name && Placeholder::read(folder / file))
+                    name = file;
             std::lock_guard guard(mutex_);
             for (const auto& [file, wal] : deleted_)
                 if (is_same(folder_of(file), folder) &&
@@ -234,6 +264,34 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
         database_ = std::make_shared<Database>(settings_, folder);
         lock_ = lock;
         wal_folder_.clear();
+        has_lock_folder_ = has_lock_folder(folder);
+    }
+
+    // Rule 4 of database.hpp. RocksDB must know the lock by its new path too, or it would grant
+    // that lock again within this process.
+    IOStatus keep_others_out() {
+        std::lock_guard guard(mutex_);
+        if (has_lock_folder_) return IOStatus::OK();
+        create_lock_folder(database_->folder());
+        has_lock_folder_ = true;
+        return target()->LockFile(lock_file_of(database_->folder()), {}, &moved_lock_, nullptr);
+    }
+
+    // A repair or a failed first open may leave the database without a pool. If CURRENT is lost,
+    // the pool may still have its writes.
+    void close_database(const void* lock) {
+        std::lock_guard guard(mutex_);
+        if (!database_ || lock != lock_) return;
+        (void)caught_any([&] {
+            const auto closed = std::exchange(database_, nullptr);
+            closed->close();
+            if (CurrentFile::read(closed->folder() / "CURRENT").names_manifest_in(closed->folder()))
+                remove_unneeded_lock_folder(closed->folder());
+        });
+        if (moved_lock_ != nullptr)
+            target()
+                ->UnlockFile(std::exchange(moved_lock_, nullptr), {}, nullptr)
+                .PermitUncheckedError();
     }
 
     void begin_repair(RefusedFolders::Refusal refusal) {
@@ -325,6 +383,8 @@ class PoolFileSystem final : public rocksdb::FileSystemWrapper {
     mutable std::mutex mutex_;  // It guards the members below.
     std::shared_ptr<Database> database_;
     const void* lock_ = nullptr;
+    bool has_lock_folder_ = false;
+    rocksdb::FileLock* moved_lock_ = nullptr;  // The same lock, if this run has moved its file.
     mutable Path wal_folder_;
     std::shared_ptr<WalPool> read_only_;
     std::map<Path, Placeholder> deleted_;  // A read-only open cannot write them again.

@@ -46,6 +46,8 @@ class WalPool {
     WalPool(const PoolOptions& options, Access access);
 
     const std::optional<Error>& corruption() const { return corruption_; }
+    // That of the pool's file. A file with a copy of the pool's data gets it too.
+    const std::optional<os::Ownership>& ownership() const { return ownership_; }
     bool had_writer_at_open() const { return log_.report().has_writer; }
     Owner last_owner() const;
     // It throws `invalid_argument` unless the database's token is accepted.
@@ -89,6 +91,7 @@ class WalPool {
     const Path path_;
     const Access access_;
     Log log_;
+    const std::optional<os::Ownership> ownership_ = os::ownership_of(path_);
     Stream owners_, wals_;
     std::optional<Error> corruption_;
     std::mutex release_mutex_;  // It is taken first.

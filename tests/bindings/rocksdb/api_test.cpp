@@ -107,11 +107,13 @@ TEST_F(Plugin, EachRecoveryModeReplaysTheWalAndNoneOpensWithoutThePlugin) {
         std::unique_ptr<rocksdb::LogFile> wal;
         must(db_->GetCurrentWalFile(&wal));
         EXPECT_GT(wal->SizeFileBytes(), 3U << 20);
-        EXPECT_LT(fs::file_size("db" + wal->PathName()), 200U);
+        EXPECT_LT(fs::file_size("db" + wal->PathName() + ".in-pool"), 200U);
         const rocksdb::Options ours = options_;
         options_.env = rocksdb::Env::Default();
         options_.paranoid_checks = false;
-        EXPECT_TRUE(says(reopen(), "CURRENT"));
+        EXPECT_TRUE(says(reopen(), "LOCK"));
+        DB* reader = nullptr;
+        EXPECT_TRUE(says(DB::OpenForReadOnly(options_, "db", &reader), "CURRENT"));
         options_ = ours;
         check_after_reopen();
     }
@@ -206,24 +208,74 @@ TEST_F(Plugin, CheckpointsAndBackupsHoldOrdinaryFiles) {
     check_after_reopen();
 }
 
-TEST_F(Plugin, ARestoreCanKeepTheWalAndACopiedPlaceholderDoesNotOpen) {
-    for (const bool uses_plugin : {true, false}) {
+TEST_F(Plugin, ARestoreCanKeepTheWal) {
+    must(reopen());
+    must(put(1, 1));
+    rocksdb::BackupEngineOptions settings("tables");
+    settings.backup_log_files = false;
+    rocksdb::BackupEngine* opened = nullptr;
+    must(rocksdb::BackupEngine::Open(options_.env, settings, &opened));
+    const std::unique_ptr<rocksdb::BackupEngine> backups(opened);
+    must(backups->CreateNewBackup(db_.get(), true));
+    must(put(1));
+    close();
+    must(backups->RestoreDBFromLatestBackup("db", "db", rocksdb::RestoreOptions(true)));
+    EXPECT_EQ(count_without_plugin("db"), 2U);
+}
+
+TEST_F(Plugin, ABackupWithoutThePluginFailsUnlessTheWalIsEmpty) {
+    must(reopen());
+    must(put(1));
+    rocksdb::BackupEngine* opened = nullptr;
+    must(rocksdb::BackupEngine::Open(rocksdb::Env::Default(),
+                                     rocksdb::BackupEngineOptions("backup"), &opened));
+    const std::unique_ptr<rocksdb::BackupEngine> backups(opened);
+    EXPECT_TRUE(says(backups->CreateNewBackup(db_.get(), false), ".log: No such file"));
+    must(backups->CreateNewBackup(db_.get(), true));
+    must(backups->RestoreDBFromLatestBackup("restored", "restored"));
+    EXPECT_EQ(count_without_plugin("restored"), 1U);
+}
+
+TEST_F(Plugin, NothingRepairsOrDestroysTheDatabaseWithoutThePlugin) {
+    must(reopen());
+    must(put(3));
+    close();
+    EXPECT_TRUE(says(rocksdb::RepairDB("db", rocksdb::Options()), "LOCK"));
+    EXPECT_TRUE(says(rocksdb::DestroyDB("db", rocksdb::Options()), "LOCK"));
+    // A failed open must not remove the guard of a database that needs a repair.
+    fs::remove("db/CURRENT");
+    use_pool("other?max_size_mb=16");
+    options_.create_if_missing = false;
+    EXPECT_FALSE(reopen().ok());
+    EXPECT_TRUE(says(rocksdb::RepairDB("db", rocksdb::Options()), "LOCK"));
+    use_pool("pool");
+    must(rocksdb::RepairDB("db", options_));
+    check_after_reopen();
+}
+
+TEST_F(Plugin, TheLockHoldsWithinTheProcessBeforeAndAfterItHasMoved) {
+    for (int run = 0; run < 2; ++run) {
         must(reopen());
-        must(put(1, 1));
-        rocksdb::BackupEngineOptions settings(uses_plugin ? "tables" : "wrong");
-        settings.backup_log_files = !uses_plugin;
-        rocksdb::BackupEngine* opened = nullptr;
-        must(rocksdb::BackupEngine::Open(uses_plugin ? options_.env : rocksdb::Env::Default(),
-                                         settings, &opened));
-        const std::unique_ptr<rocksdb::BackupEngine> backups(opened);
-        must(backups->CreateNewBackup(db_.get(), uses_plugin));
         must(put(1));
-        close();
-        must(backups->RestoreDBFromLatestBackup("db", "db", rocksdb::RestoreOptions(uses_plugin)));
-        if (uses_plugin)
-            EXPECT_EQ(count_without_plugin("db"), 2U);
-        else
-            EXPECT_THROW(count_without_plugin("db"), std::runtime_error);
+        use_pool("pool");
+        for (const std::string& path : {std::string("db"), folder_ + "/db"})
+            EXPECT_TRUE(says(rocksdb::DestroyDB(path, options_), "current process"));
+    }
+    check_after_reopen();
+}
+
+TEST_F(Plugin, AnArchivedWalIsAsPrivateAsThePool) {
+    options_.WAL_ttl_seconds = 1000;
+    for (const auto mode : {fs::perms(0600), fs::perms(0640)}) {
+        must(reopen());
+        fs::permissions("pool", mode);
+        must(reopen());
+        fs::remove_all("db/archive");
+        fs::create_directory("db/archive");
+        must(put(1));
+        must(db_->Flush({}));
+        must(db_->PauseBackgroundWork());
+        EXPECT_EQ(fs::directory_iterator("db/archive")->status().permissions(), mode);
     }
 }
 
@@ -288,10 +340,11 @@ TEST_F(Plugin, AWrongPoolOrACopyIsRefusedAndNothingIsLost) {
     use_pool("pool");
     EXPECT_TRUE(says(DB::Open(options_, "other", &none), "process"));
     EXPECT_TRUE(says(reopen("other"), "belongs to another database"));
-    fs::copy("db", "old");
+    fs::copy("db", "old", fs::copy_options::recursive);
     EXPECT_TRUE(says(rocksdb::RepairDB("old", options_), "is a copy"));
-    fs::copy("db", "spare");
+    fs::copy("db", "spare", fs::copy_options::recursive);
     must(rocksdb::DestroyDB("spare", options_));
+    EXPECT_FALSE(fs::exists("spare"));
     must(reopen());
     fs::copy("pool", "old.pool");
     must(put(1));

@@ -11,18 +11,19 @@ import time
 import unittest
 
 from disk_path import require_disk_path, take_disk_path
+from plain_path import plain_path
 from program import (CORRUPT, GAPS, IO, IS_FULL_SUITE, LOCKED, PROGRAM, USAGE, ProgramTest,
                      full_suite_only)
 
 CLIENT = os.environ["CLIENT"]
-PLUGIN = ["env", "LD_PRELOAD=" + os.environ["PLUGIN"]]
+PLUGIN = ["env", "LD_PRELOAD=" + plain_path(os.environ["PLUGIN"])]
 URI = "--fs_uri=cinnabar://data/pool?size_mb=16"
 GOLDEN = pathlib.Path(__file__).resolve().parents[2] / "golden/rocksdb-1.tar.xz"
 VIOLATION = 8
 
 
 def mutant(name):
-    return ["env", "LD_PRELOAD=" + os.environ["MUTANT_PLUGIN"], "MUTANT=" + name]
+    return ["env", "LD_PRELOAD=" + plain_path(os.environ["MUTANT_PLUGIN"]), "MUTANT=" + name]
 
 
 class PluginTest(ProgramTest):
@@ -75,7 +76,7 @@ class Tools(PluginTest):
     def test_a_database_moves_onto_the_plugin_and_back(self):
         self.stock("--create_if_missing", "put", "a", "1")
         self.ldb("put", "b", "2")
-        self.assertIn("CURRENT", self.stock("--create_if_missing", "put", "c", "3", code=1))
+        self.assertIn("LOCK", self.stock("--create_if_missing", "put", "c", "3", code=1))
         self.assertIn("CURRENT", self.stock("scan", code=1))
         self.assertIn("export-rocksdb", pathlib.Path("data/db/CURRENT").read_text())
         self.assertEqual(self.ldb("scan"), "a : 1\nb : 2\n")
@@ -87,6 +88,8 @@ class Tools(PluginTest):
         for files in (1, 0):
             self.assertEqual(len(self.ok_json("export-rocksdb", "data/pool", "data/db")["files"]),
                              files)
+        self.assertEqual([log.stat().st_mode for log in pathlib.Path("data/db").glob("*.log*")],
+                         [os.stat("data/pool").st_mode])
         self.stock("put", "c", "3")
         self.ldb("put", "d", "4")
         self.assertEqual(self.ldb("scan"), "a : 1\nb : 2\nc : 3\nd : 4\n")
@@ -99,8 +102,16 @@ class Tools(PluginTest):
         self.assertIn("CURRENT", self.stock("scan", code=1))
         self.assertEqual(self.ldb("scan"), "b : 1\n")
 
-    def test_a_repair_without_the_plugin_can_be_made_good(self):
+    def test_a_repair_without_the_plugin_fails(self) -> None:
         self.ldb("--create_if_missing", "put", "a", "1")
+        self.assertIn("LOCK", self.stock("repair", code=1))
+        self.assertEqual(self.ldb("scan"), "a : 1\n")
+
+    def test_a_repair_of_an_earlier_release_without_the_plugin_can_be_made_good(self):
+        self.ldb("--create_if_missing", "put", "a", "1")
+        shutil.rmtree("data/db/LOCK")
+        for placeholder in pathlib.Path("data/db").glob("*.in-pool"):
+            placeholder.rename(placeholder.with_suffix(""))
         self.stock("repair")
         self.assertIn("copy lost/*.log back", self.ldb("put", "b", "2", code=1))
         for placeholder in pathlib.Path("data/db/lost").glob("*.log"):
@@ -149,23 +160,27 @@ class Tools(PluginTest):
 
     def test_a_wrong_version_or_option_is_refused(self):
         put = "--db=data/db", "--create_if_missing", "put", "a", "1"
-        both = f"{PLUGIN[1]} {os.environ['OTHER_VERSION']}"
+        both = f"{PLUGIN[1]} {plain_path(os.environ['OTHER_VERSION'])}"
         self.assertIn("but the program has 99.",
                       self.call("env", both, CLIENT, "check", "data", code=1))
         self.assertIn("unknown option 'x'", self.call(*PLUGIN, "ldb", URI + "&x", *put, code=1))
         self.assertEqual(os.listdir("data"), [])
 
-    def test_the_golden_database_opens_whole(self):
-        with tarfile.open(GOLDEN) as archive:
-            archive.extractall("data")
-        self.call(*PLUGIN, CLIENT, "check", "data", given="49")
-
-    def test_the_golden_databases_survive_the_deletion_of_their_placeholders(self):
-        for version in 1, 2:
+    def test_the_golden_databases_open_whole_and_are_guarded_from_then_on(self):
+        for version in 1, 2, 3:
             shutil.rmtree("data")
             with tarfile.open(GOLDEN.with_name(f"rocksdb-{version}.tar.xz")) as archive:
                 archive.extractall("data")
-            for placeholder in pathlib.Path("data/db").glob("*.log"):
+            self.assertIn("Keys in range: 50", self.ldb("dump", "--count_only"))
+            self.call(*PLUGIN, CLIENT, "check", "data", given="49")
+            self.assertIn("LOCK", self.stock("repair", code=1))
+
+    def test_the_golden_databases_survive_the_deletion_of_their_placeholders(self):
+        for version in 1, 2, 3:
+            shutil.rmtree("data")
+            with tarfile.open(GOLDEN.with_name(f"rocksdb-{version}.tar.xz")) as archive:
+                archive.extractall("data")
+            for placeholder in pathlib.Path("data/db").glob("*.log*"):
                 placeholder.unlink()
             if version == 1:
                 self.assertIn("--salvage", self.call(*PLUGIN, CLIENT, "check", "data", code=1))
@@ -210,7 +225,7 @@ class Advice(PluginTest):
     def test_an_older_copy_keeps_the_writes_that_the_pool_has_and_spares_the_original(self) -> None:
         shutil.copytree("data/db", "old")
         current = pathlib.Path("old/CURRENT")  # As if the original had been closed since.
-        current.write_text(re.sub(r"pool-1 \d+", "pool-1 7", current.read_text()))
+        current.write_text(re.sub(r"pool-2 \d+", "pool-2 7", current.read_text()))
         self.assertIn("repair it with a copy of the pool",
                       self.at("data/pool", "old", "repair", code=1))
         shutil.copy("data/pool", "copy")
@@ -252,7 +267,7 @@ class Advice(PluginTest):
 
     def overwrite_and_keep_only_an_earlier_pool(self) -> None:
         self.overwrite_and_restore_an_earlier_pool()
-        for log in pathlib.Path("data/db").glob("*.log"):
+        for log in pathlib.Path("data/db").glob("*.log*"):
             log.unlink()
 
     def test_an_earlier_pool_and_lost_logs_bring_back_no_old_value(self) -> None:
@@ -281,8 +296,8 @@ class Advice(PluginTest):
             manifest.write(b"corrupt")
         self.ldb("put", "x", "1", code=1)
         os.remove("data/db/CURRENT")
-        (flushed,) = pathlib.Path("data/db").glob("*.log")
-        os.makedirs(f"data/db/lost/{flushed.name}.cinnabar-new")  # Its copy fails too.
+        (flushed,) = pathlib.Path("data/db").glob("*.log*")
+        os.makedirs(f"data/db/lost/{flushed.stem}.cinnabar-new")  # Its copy fails too.
         self.ldb("repair")
         self.check_works("ab")
 
@@ -299,7 +314,7 @@ class Advice(PluginTest):
 
     def test_a_stray_manifest_costs_no_write_in_an_export(self) -> None:
         self.leave_the_manifest_of_another_database()
-        for file in "data/db/CURRENT", *pathlib.Path("data/db").glob("*.log"):
+        for file in "data/db/CURRENT", *pathlib.Path("data/db").glob("*.log*"):
             os.remove(file)
         self.ok("export-rocksdb", "data/pool", "data/db", "--salvage")
         self.ldb("repair")
@@ -337,7 +352,7 @@ class Advice(PluginTest):
             os.rename(database, moves_to)
             database = moves_to
             os.remove(f"{database}/CURRENT")
-            for log in pathlib.Path(database).glob("*.log") if deletes_logs else ():
+            for log in pathlib.Path(database).glob("*.log*") if deletes_logs else ():
                 log.unlink()
             error = self.at("data/pool", database, "repair", code=1)
             advice = re.search("run cinnabar (.*), and then repair it", error)

@@ -14,7 +14,8 @@ namespace cinnabar {
 // else to the default Env. `uri` is "cinnabar://POOL", with any options after a question mark.
 //
 // Ownership. The Env must outlive the database. It serves one writable database at a time, and
-// holds the pool's lock while that is open.
+// holds the pool's lock while that is open. From the first open on, a repair, a BackupEngine and
+// DestroyDB need this Env too, and fail with another.
 // Threads. Any thread may use it.
 // Durability. As with ordinary files: a synced write survives a power failure, and any write the
 // death of the process.
