@@ -23,10 +23,10 @@ void write_and_sync(const std::string& path, int flags, std::string_view content
 
 void run_atomic(const std::string& folder) {
     const os::Descriptor nowhere = os::Descriptor::open("/dev/null", O_WRONLY);
-    const auto child =
-        value_of(os::ChildProcess::start({.arguments = {"cinnabar", "atomic", folder, "--", "sh",
-                                                        "-c", "echo more >> \"$CINNABAR_VIEW/0\""},
-                                          .descriptors = {{nowhere.get(), STDERR_FILENO}}}));
+    const auto child = value_of(os::ChildProcess::start(
+        {.arguments = {"cinnabar", "atomic", "--allow-unmounted", folder, "--", "sh", "-c",
+                       "echo more >> \"$CINNABAR_VIEW/0\""},
+         .descriptors = {{nowhere.get(), STDERR_FILENO}}}));
     if (child->wait() != 0) throw_error(Errc::io, "cannot run cinnabar atomic in '" + folder + "'");
 }
 

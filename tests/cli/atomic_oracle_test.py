@@ -93,7 +93,8 @@ class Oracle(ProgramTest):
         if self.user:
             commands.append((*atomic, "--overlay"))
         if WITHOUT_CALL:
-            commands.append((shutil.copy(WITHOUT_CALL, self.folder), "unshare", *atomic))
+            commands.append((shutil.copy(WITHOUT_CALL, self.folder), "unshare", *atomic,
+                             "--allow-unmounted"))
         rounds = 200 if IS_FULL_SUITE else 10
         for command in commands:
             commits = 0

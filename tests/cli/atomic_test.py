@@ -9,6 +9,7 @@ import subprocess
 import sys
 import unittest
 
+from plain_path import plain_path
 from program import IO, LOCKED, OK, PROGRAM, REFUSED, TIMEOUT_S, USAGE, ProgramTest
 
 WITHOUT_CALL = os.environ.get("WITHOUT_CALL")
@@ -90,7 +91,7 @@ class Atomic(ProgramTest):
         self.assertFalse((self.dir / "old").exists())
 
     def test_no_change_of_another_program_is_lost(self):
-        for outside, is_conflict in ("kept/appended", True), ("kept/unrelated", False):
+        for outside, is_conflict in ("kept/appended", True), ("kept/opened", False):
             running = self.start("echo inside >> kept/appended")
             self.assertNotIn("inside", (self.dir / "kept/appended").read_text())
             self.atomic(LOCKED, "true")
@@ -100,6 +101,38 @@ class Atomic(ProgramTest):
             view = json.loads(self.atomic(OK, "true", "--json").stdout)["view"]
             self.assertEqual(running.returncode,
                              REFUSED if is_conflict or view != "overlay" else OK, said)
+
+    def run_beside(self, script: str, outside: str) -> int:
+        """Runs `outside` in the real folder while the command is open. Returns the exit code."""
+        running = self.start(script)
+        self.shell(outside)
+        running.communicate(timeout=TIMEOUT_S)
+        return running.returncode
+
+    def test_a_new_file_of_another_program_is_no_conflict(self) -> None:
+        script = "echo 1 > new; mkdir kept/made; echo 1 >> kept/appended; rm kept/opened"
+        outside = "echo 2 > other; echo 2 > kept/t; mv kept/t kept/other; mkdir -p old/x/y"
+        twin = shutil.copytree(self.dir, self.top / "twin", symlinks=True)
+        subprocess.run(["sh", "-ec", f"{script}; {outside}"], cwd=twin, check=True)
+        if json.loads(self.atomic(OK, "true", "--json").stdout)["view"] == "copy":
+            self.assertEqual(self.run_beside(script, outside), REFUSED)
+        else:
+            self.assertEqual(self.run_beside(script, outside), OK)
+            self.assertEqual(tree(self.dir), tree(twin))
+
+    def test_a_name_that_both_programs_use_is_a_conflict(self) -> None:
+        for script, outside in (("echo 1 > a", "echo 2 > a"),
+                                ("mkdir b; : > b/1", "mkdir b"),
+                                ("rm -r gone", ": > gone/new"),
+                                ("mv moved renamed", ": > moved/new"),
+                                ("sed -i s/a/b/ was_file", "rm was_file"),
+                                (": > old/a/new", "rm -r old/a"),
+                                (": > kept/new", "mv kept swapped; cp -a swapped kept")):
+            shutil.rmtree(self.top / "twin", ignore_errors=True)
+            twin = shutil.copytree(self.dir, self.top / "twin", symlinks=True)
+            subprocess.run(["sh", "-ec", outside], cwd=twin, check=True)
+            self.assertEqual(self.run_beside(script, outside), REFUSED, outside)
+            self.assertEqual(tree(self.dir), tree(twin), outside)
 
     def test_a_rename_by_another_program_is_a_conflict(self):
         shutil.copytree(self.dir / "kept", self.top / "next")
@@ -136,6 +169,18 @@ class Atomic(ProgramTest):
             before = "unshare", "-rm", "sh", "-ec", f'mount {mount}; exec "$@"', "sh"
             self.assertIn("mount point", self.atomic(USAGE, "ls -R > list", before=before).stderr)
 
+    def test_another_mount_of_the_folder_leads_to_the_view(self) -> None:
+        if self.prefix or subprocess.run(["unshare", "-rm", "true"]).returncode != 0:
+            self.skipTest("needs a mount namespace")
+        for name in "whole", "a part", "above":
+            (self.top / name).mkdir()
+        mounts = "mount --bind . ../whole; mount --bind old '../a part'; mount --bind .. ../above"
+        before = "unshare", "-rm", "sh", "-ec", f'{mounts}; exec "$@"', "sh"
+        script = f"rm ../whole/was_file '../a part/a/b' '../above/{self.dir.name}/link'"
+        listed = self.atomic(OK, script, "--dry-run", before=before).stdout
+        self.assertEqual(tree(self.dir), self.before)
+        self.assertEqual(listed, "removed link\nremoved old/a/b\nremoved was_file\n")
+
     def test_a_background_job_is_waited_for(self):
         self.atomic(OK, "(sleep 0.2; echo 1 > late) > /dev/null 2>&1 &")
         self.assertEqual((self.dir / "late").read_text(), "1\n")
@@ -152,7 +197,7 @@ class Atomic(ProgramTest):
 
     def test_a_signal_before_the_wait_reaches_the_command(self):
         self.atomic(-signal.SIGTERM, "exec sleep 1000",
-                    env={**os.environ, "LD_PRELOAD": os.environ["SIGNAL_AT_FORK"]})
+                    env={**os.environ, "LD_PRELOAD": plain_path(os.environ["SIGNAL_AT_FORK"])})
 
     def test_the_next_run_finishes_a_commit_that_was_killed(self):
         self.atomic(-signal.SIGKILL, "rm -r old; echo 1 > new",
@@ -283,7 +328,15 @@ class WithCopy(Atomic):
 
 @unittest.skipUnless(WITHOUT_CALL, "needs libseccomp")
 class WithoutMounts(Atomic):
-    prefix = WITHOUT_CALL, "unshare"
+    prefix, options = (WITHOUT_CALL, "unshare"), ("--allow-unmounted",)
+
+    def test_no_command_starts_without_the_option(self) -> None:
+        self.options = ()
+        for options in (), ("--dry-run",), ("--copy",), ("--overlay",):
+            said = self.atomic(USAGE, 'rm -r "$REAL/old"', *options,
+                               env={**os.environ, "REAL": str(self.dir)}).stderr
+            self.assertEqual(tree(self.dir), self.before)
+            self.assertIn("--allow-unmounted", said)
 
     def test_a_path_to_the_real_folder_is_refused(self):
         self.assertIn("names the folder", self.atomic(USAGE, f"rm -r '{self.dir}/old'").stderr)
@@ -331,7 +384,7 @@ class WithoutMounts(Atomic):
         self.assertEqual(tree(self.dir), self.before)
 
     def test_a_process_that_proc_does_not_show_is_waited_for(self):
-        before = self.with_empty_proc(": > /proc/self/mounts")
+        before = self.with_empty_proc(": > /proc/self/mounts; : > /proc/self/mountinfo")
         self.atomic(OK, "(sleep 0.5; echo 1 > late) > /dev/null 2>&1 &", before=before)
         self.assertEqual((self.dir / "late").read_text(), "1\n")
 
@@ -411,8 +464,8 @@ class OrdinaryUser(ProgramTest):
         os.chown(shared, 1234, 4321)
         shared.chmod(0o660)
         for script in "echo 1 >> shared", "mv shared moved", "chmod 600 shared":
-            self.assertEqual(self.atomic(script, "--copy"), USAGE)
-        self.assertEqual(self.atomic("cp shared own", "--copy"), OK)
+            self.assertEqual(self.atomic(script, "--allow-unmounted"), USAGE)
+        self.assertEqual(self.atomic("cp shared own", "--allow-unmounted"), OK)
         self.assertEqual((shared.read_text(), shared.stat().st_uid), ("", 1234))
 
     def add(self, name: str, owner: int, group: int) -> pathlib.Path:
@@ -427,8 +480,11 @@ class OrdinaryUser(ProgramTest):
 
     def test_a_second_group_is_kept(self) -> None:
         file = self.add("shared", 65534, 4321)
+        script = "cd shared; sed -i s/1/11/ f; cp -p f g"
         for options in (), ("--copy",):
-            self.assertEqual(self.atomic("cd shared; sed -i s/1/11/ f; cp -p f g", *options), OK)
+            self.assertEqual(self.atomic(script, *options), USAGE)
+            self.assertIn("group of 'shared', and without one", self.said)
+            self.assertEqual(self.atomic(script, "--allow-unmounted", *options), OK)
             self.assertEqual([path.stat().st_gid for path in file.parent.iterdir()], [4321] * 2)
         self.assertEqual(file.read_text(), "111")
 

@@ -42,13 +42,13 @@ bool has_changed_since(const struct statx& file, std::chrono::system_clock::time
            time;
 }
 
-void FolderCopy::copy_all() {
+void FolderCopy::copy_all(const FolderListing& listing) {
     origins_.clear();
-    copy_entry("");
+    copy_entry("", &listing);
 }
 
 void FolderCopy::copy_exactly(const std::vector<std::string>& names) {
-    for (const std::string& name : names) copy_entry(name);
+    for (const std::string& name : names) copy_entry(name, nullptr);
     for (const auto& [id, origin] : origins_)
         if (!origin.flaw.empty()) throw_error(Errc::permission, origin.flaw);
 }
@@ -86,7 +86,7 @@ std::vector<std::string> FolderCopy::changed_originals(
 }
 
 // An entry that another program removes meanwhile is left out, and is a conflict later.
-void FolderCopy::copy_entry(const std::string& path) {
+void FolderCopy::copy_entry(const std::string& path, const FolderListing* listing) {
     if (os::Interruption::has_come())
         throw_error(Errc::io, "cannot copy the folder: " + os::Interruption::text());
     const fs::path from = folder_ / path, to = copy_ / path;
@@ -100,8 +100,9 @@ void FolderCopy::copy_entry(const std::string& path) {
     if (S_ISDIR(status->stx_mode)) {
         fs::create_directory(to);
         for (const std::string& name : open_entry(from).names())
-            if (!path.empty() || name != TransactionalFiles::kStagingName)
-                copy_entry(os::child_path(path, name));
+            if (const std::string child = os::child_path(path, name);
+                listing == nullptr || listing->contains(child))
+                copy_entry(child, listing);
     } else if (S_ISREG(status->stx_mode)) {
         const int made = ::open(to.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
         const os::OpenFile file(os::checked(made, "create", to.native()), to);

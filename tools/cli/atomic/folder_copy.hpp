@@ -10,6 +10,7 @@
 #include <tuple>
 #include <vector>
 
+#include "atomic/folder_listing.hpp"
 #include "services/files/inode.hpp"
 
 namespace cinnabar::tool {
@@ -36,8 +37,8 @@ class FolderCopy {
     FolderCopy(std::filesystem::path folder, std::filesystem::path copy)
         : folder_(std::move(folder)), copy_(std::move(copy)) {}
 
-    // It leaves out the staging directory.
-    void copy_all();
+    // Copies the listed entries, and none that another program has added since.
+    void copy_all(const FolderListing& listing);
     // Copies these entries into the existing directory, and fails if it cannot keep all metadata.
     void copy_exactly(const std::vector<std::string>& names);
     // Gives the existing directory of the copy the metadata of the folder.
@@ -51,7 +52,8 @@ class FolderCopy {
     std::vector<std::string> changed_originals(std::chrono::system_clock::time_point start) const;
 
   private:
-    void copy_entry(const std::string& path);
+    // Without a listing, it copies all that a directory has.
+    void copy_entry(const std::string& path, const FolderListing* listing);
     void finish_entry(const std::string& path, const struct statx& original);
 
     const std::filesystem::path folder_, copy_;

@@ -20,6 +20,7 @@
 #include <thread>
 
 #include "atomic/leftovers.hpp"
+#include "atomic/mount_aliases.hpp"
 #include "atomic/view_choice.hpp"
 #include "atomic/view_limits.hpp"
 #include "base/escape.hpp"
@@ -68,6 +69,7 @@ struct Launch {
     std::string folder, scratch, working_directory;
     std::vector<std::string> command, environment;
     bool output_to_stderr, is_trusted;
+    MountAliases aliases = kind == PrivateView::Kind::copy ? MountAliases() : aliases_of(folder);
     bool is_privileged = may_mount();
     std::string user_map = std::to_string(::geteuid()) + " " + std::to_string(::geteuid()) + " 1";
     std::string group_map = std::to_string(::getegid()) + " " + std::to_string(::getegid()) + " 1";
@@ -97,6 +99,12 @@ bool mount_view(const Launch& launch) {
                        ? "redirect_dir=on,metacopy=off,index=off,"
                          "lowerdir=../../..,upperdir=result,workdir=work"
                        : "userxattr,lowerdir=../../..,upperdir=result,workdir=work") == 0;
+}
+
+bool cover_aliases(const Launch& launch) {
+    return std::ranges::all_of(launch.aliases, [](const auto& alias) {
+        return ::mount(alias.second.c_str(), alias.first.c_str(), nullptr, MS_BIND, nullptr) == 0;
+    });
 }
 
 std::vector<char*> pointers_to(std::vector<std::string>& words) {
@@ -132,7 +140,8 @@ std::optional<int> launch_and_wait(Launch launch) {
     const pid_t child = ::fork();
     if (child == 0) {
         int failure = kMountRefused;
-        if (launch.kind == PrivateView::Kind::copy || mount_view(launch)) {
+        if (launch.kind == PrivateView::Kind::copy ||
+            (mount_view(launch) && cover_aliases(launch))) {
             ::prctl(PR_SET_PDEATHSIG, SIGKILL);
             std::signal(SIGXFSZ, SIG_DFL);
             if (launch.output_to_stderr) ::dup2(STDERR_FILENO, STDOUT_FILENO);
@@ -168,9 +177,8 @@ std::vector<std::string> environment_with(const fs::path& view, const fs::path& 
     return environment;
 }
 
-}  // namespace
-
-// The kernel takes file times from its coarse clock, which lags.
+// Returns a time that separates the change times of files. The kernel takes those from its coarse
+// clock, which lags by a few milliseconds.
 std::chrono::system_clock::time_point mark_file_times() {
     const auto mark = std::chrono::system_clock::now();
     for (timespec coarse = {};
@@ -180,6 +188,8 @@ std::chrono::system_clock::time_point mark_file_times() {
         std::this_thread::sleep_for(std::chrono::microseconds(250));
     return mark;
 }
+
+}  // namespace
 
 const char* name_of(PrivateView::Kind kind) {
     using Kind = PrivateView::Kind;
@@ -217,8 +227,16 @@ bool PrivateView::make_overlay() {
 void PrivateView::make_copy() {
     remove_tree(scratch_);
     fs::create_directories(scratch_);
-    copy_.copy_all();
+    copy_.copy_all(listing_);
     copied_at_ = mark_file_times();
+}
+
+void PrivateView::refuse_unmounted() const {
+    throw_error(
+        Errc::invalid_argument,
+        "the command was not started, because " + why_unmounted_ +
+            ", and without one the command could change the real folder; if it reaches "
+            "the folder only by relative paths or by $CINNABAR_VIEW, use --allow-unmounted");
 }
 
 // Without a mount, a path to the folder leads to the real one. This catches the usual cases.
@@ -251,13 +269,13 @@ void PrivateView::check_that_copy_was_not_left() const {
                              "name files outside the folder by absolute paths");
 }
 
-int PrivateView::run(const std::vector<std::string>& command, std::optional<Kind> first,
-                     bool output_to_stderr) {
+int PrivateView::run(const std::vector<std::string>& command, const RunOptions& options) {
     require_no_mounts(folder_);
     const os::LeftoverProcesses leftovers;
     require_orphans(leftovers, say_);
-    if (const int status = run_in_first_view(command, first, output_to_stderr); status != 0)
-        return status;
+    listing_ = FolderListing(folder_);
+    started_at_ = mark_file_times();
+    if (const int status = run_in_first_view(command, options); status != 0) return status;
     wait_for(leftovers);
     require_no_mounts(folder_);
     if (kind_ == Kind::copy) check_that_copy_was_not_left();
@@ -265,7 +283,7 @@ int PrivateView::run(const std::vector<std::string>& command, std::optional<Kind
 }
 
 int PrivateView::run_in_first_view(const std::vector<std::string>& command,
-                                   std::optional<Kind> first, bool output_to_stderr) {
+                                   const RunOptions& options) {
     const auto attempt = [&](Kind kind) {
         kind_ = kind;
         const fs::path view = kind == Kind::copy ? result() : folder_;
@@ -273,7 +291,8 @@ int PrivateView::run_in_first_view(const std::vector<std::string>& command,
         if (kind == Kind::copy && is_within(start, folder_))
             start = (view / start.lexically_relative(folder_)).lexically_normal();
         return launch_and_wait({kind, folder_, scratch_, start, command,
-                                environment_with(view, start), output_to_stderr, is_trusted_});
+                                environment_with(view, start), options.output_to_stderr,
+                                is_trusted_});
     };
     fs::create_directories(scratch_);
     is_trusted_ = may_mount() && ::setxattr(scratch_.c_str(), "trusted.cinnabar", "", 0, 0) == 0;
@@ -281,17 +300,20 @@ int PrivateView::run_in_first_view(const std::vector<std::string>& command,
     if (!survey.locked.empty())
         say("warning: another process has a lock on " + some_of(survey.locked) +
             ", which the command will not see");
-    if (!first) first = survey.is_better_copied ? Kind::mounted_copy : Kind::overlay;
+    Kind first =
+        options.first.value_or(survey.is_better_copied ? Kind::mounted_copy : Kind::overlay);
     if (!survey.unmapped.empty()) {
         first = Kind::copy;
         why_unmounted_ = "a private mount by this user would hide the owner or group of " +
                          in_quotes(survey.unmapped);
+        if (!options.allows_unmounted) refuse_unmounted();
     }
     if (first == Kind::overlay && make_overlay())
         if (const auto status = attempt(Kind::overlay)) return *status;
     make_copy();
     if (first != Kind::copy)
         if (const auto status = attempt(Kind::mounted_copy)) return *status;
+    if (!options.allows_unmounted) refuse_unmounted();
     check_that_copy_is_reached(command);
     return attempt(Kind::copy).value();
 }

@@ -17,7 +17,6 @@ namespace {
 
 using os::OpenFile;
 using services::Metadata;
-using std::chrono::system_clock;
 using FileType = std::filesystem::file_type;
 
 // More new blocks of 512 bytes than this are preallocated space, and not extended attributes.
@@ -39,12 +38,10 @@ bool has_same_bytes(const OpenFile& one, const OpenFile& other) {
 // names. Moving a file changes its directory in the view, so the moves come last.
 class Transfer {
   public:
-    Transfer(const PrivateView& view, system_clock::time_point start, TransactionalFiles& files,
-             const Tid& tid)
+    Transfer(const PrivateView& view, TransactionalFiles& files, const Tid& tid)
         : view_(view),
           result_(view.result()),
           is_overlay_(view.kind() == PrivateView::Kind::overlay),
-          start_(start),
           files_(files),
           tid_(tid),
           limits_(view) {}
@@ -82,28 +79,31 @@ class Transfer {
     // A complete directory has all the names of the view.
     void walk_directory(const Entry& directory, bool is_complete) {
         const std::string& path = directory.path;
-        // A directory that was swapped for another has a new change time, and so has its parent.
-        if (directory.has_existed &&
-            (!is_overlay_ || (!path.empty() && has_changed(os::parent_path(path)))))
-            require_unchanged(path);
+        if (directory.has_existed) require_same_directory(path);
         is_complete |= opaque_.contains(path);
         directories_.push_back(directory);
         std::set<std::string> names;
         for (std::string& name : open_entry(result_ / path).names()) names.insert(std::move(name));
         if (is_complete && directory.has_existed)
-            for (std::string& name : value_of(files_.list(tid_, path)))
-                names.insert(std::move(name));
-        for (const std::string& name : names)
-            walk(os::child_path(path, name), is_complete, directory.has_existed);
+            for (std::string& name : names_shown_in(path)) names.insert(std::move(name));
+        for (const std::string& name : names) walk(os::child_path(path, name), is_complete);
     }
 
-    void walk(const std::string& path, bool is_complete, bool parent_has_existed) {
+    // An overlay also shows what another program adds while the command runs. A copy does not.
+    std::vector<std::string> names_shown_in(const std::string& path) {
+        const FolderListing::Directory* const listed = view_.listing().find_directory(path);
+        return is_overlay_ || listed == nullptr ? value_of(files_.list(tid_, path)) : listed->names;
+    }
+
+    void walk(const std::string& path, bool is_complete) {
         auto now = examine(result_ / path);
         if (is_overlay_ && now && S_ISCHR(now->stx_mode) &&
             (now->stx_rdev_major | now->stx_rdev_minor) == 0)
             now.reset();
         if (!now && path == TransactionalFiles::kStagingName) return;
         std::optional<FileStatus> old = find(path);
+        // A file that another program has removed would look as if the command had added it.
+        if (!old && view_.listing().contains(path)) throw_conflict(path);
         if (!now) return old ? remove(path, *old) : void();
         if ((now->stx_attributes & (STATX_ATTR_IMMUTABLE | STATX_ATTR_APPEND)) != 0)
             refuse_entry(path, "is immutable or append-only: run chattr outside cinnabar atomic");
@@ -113,8 +113,6 @@ class Transfer {
             throw_error(Errc::invalid_argument, "the command left the special file '" + path +
                                                     "', which cannot be committed");
         }
-        // A file that another program has removed would look as if the command had added it.
-        if (!old && parent_has_existed) require_unchanged(os::parent_path(path));
         if (old && old->type != type) remove(path, *std::exchange(old, std::nullopt));
         const Entry entry{path, *now, old.has_value()};
         if (type != FileType::directory) return inodes_[id_of(*now)].push_back(entry);
@@ -233,22 +231,31 @@ class Transfer {
 
     bool has_changed(const std::string& path) const {
         const auto old = examine(view_.folder() / path);
-        return !old || has_changed_since(*old, start_);
+        return !old || has_changed_since(*old, view_.started_at());
     }
 
     // The transaction has looked the path up before, so it detects any later change itself.
     void require_unchanged(const std::string& path) const {
-        if (has_changed(path))
-            throw_error(Errc::aborted,
-                        "'" + (view_.folder() / path).string() +
-                            "' was changed outside the private view while the command "
-                            "ran; nothing was committed: run the command again");
+        if (has_changed(path)) throw_conflict(path);
+    }
+
+    // Another program may add entries to a directory, but may not swap it for another.
+    void require_same_directory(const std::string& path) const {
+        const FolderListing::Directory* const listed = view_.listing().find_directory(path);
+        if (listed == nullptr) return require_unchanged(path);
+        const auto found = examine(view_.folder() / path);
+        if (!found || found->stx_ino != listed->inode) throw_conflict(path);
+    }
+
+    [[noreturn]] void throw_conflict(const std::string& path) const {
+        throw_error(Errc::aborted, "'" + (view_.folder() / path).string() +
+                                       "' was changed outside the private view while the command "
+                                       "ran; nothing was committed: run the command again");
     }
 
     const PrivateView& view_;
     const std::filesystem::path result_;
     const bool is_overlay_;
-    const system_clock::time_point start_;
     TransactionalFiles& files_;
     const Tid tid_;
     ViewLimits limits_;
@@ -261,9 +268,9 @@ class Transfer {
 
 }  // namespace
 
-std::vector<FileChange> transfer_changes(const PrivateView& view, system_clock::time_point start,
-                                         TransactionalFiles& files, const Tid& tid) {
-    return Transfer(view, start, files, tid).run();
+std::vector<FileChange> transfer_changes(const PrivateView& view, TransactionalFiles& files,
+                                         const Tid& tid) {
+    return Transfer(view, files, tid).run();
 }
 
 }  // namespace cinnabar::tool

@@ -1,7 +1,6 @@
 // Makes the changes of a private view in a transaction on the real folder.
 #pragma once
 
-#include <chrono>
 #include <filesystem>
 #include <string>
 #include <vector>
@@ -16,11 +15,10 @@ struct FileChange {
     std::string path;  // That of a directory ends with a slash.
 };
 
-// The view was made after `start`. If another program has changed a file since then that the view
-// also changes, this throws `aborted`. It throws the transaction's errors too, and those of
-// view_limits.hpp. The changed files are moved out of the view.
-std::vector<FileChange> transfer_changes(const PrivateView& view,
-                                         std::chrono::system_clock::time_point start,
-                                         TransactionalFiles& files, const Tid& tid);
+// If another program has changed a file that the view also changes, this throws `aborted`. It
+// throws the transaction's errors too, and those of view_limits.hpp. The changed files are moved
+// out of the view.
+std::vector<FileChange> transfer_changes(const PrivateView& view, TransactionalFiles& files,
+                                         const Tid& tid);
 
 }  // namespace cinnabar::tool

@@ -114,6 +114,7 @@ struct Atomic {
     std::string folder;
     std::vector<std::string> command;
     bool dry_run = false, recover = false, copy = false, overlay = false, json = false;
+    bool allow_unmounted = false;
 
     ExitCode run() const {
         if (recover == !command.empty())
@@ -148,13 +149,14 @@ struct Atomic {
         PrivateView view(real, [](const std::string& message) { say(message); });
         if (recover) return {};
 
-        const auto start = mark_file_times();
         using Kind = PrivateView::Kind;
         std::optional<Kind> first;
         if (copy || overlay) first = copy ? Kind::mounted_copy : Kind::overlay;
-        const Result<int> ran = caught([&] { return view.run(command, first, json || dry_run); });
+        const Result<int> ran = caught([&] {
+            return view.run(command, {first, allow_unmounted, json || dry_run});
+        });
         if (ran) out["view"] = name_of(view.kind());
-        if (const auto changed = view.changed_originals(start); !changed.empty()) {
+        if (const auto changed = view.changed_originals(); !changed.empty()) {
             if (!ran) say(ran.error().message);
             out["changed_outside"] = changed;
             return refuse(ran.value_or(0), out,
@@ -166,7 +168,7 @@ struct Atomic {
         if (*ran != 0 || os::Interruption::has_come()) return refuse(*ran, out);
 
         Transaction transaction = opened.node().begin();
-        const auto changes = transfer_changes(view, start, opened.files(), transaction.tid());
+        const auto changes = transfer_changes(view, opened.files(), transaction.tid());
         out["changes"] = Json::array();
         for (const FileChange& change : changes) {
             out["changes"].push_back({{"change", change.what}, {"path", change.path}});
@@ -216,6 +218,9 @@ void add_atomic(CLI::App& program, Chosen& chosen, int& argc, char** argv) {
                                "Give the command a copy of the folder, not an overlay");
     app->add_flag("--overlay", verb->overlay, "Prefer an overlay even where a copy is more exact")
         ->excludes(copy);
+    app->add_flag("--allow-unmounted", verb->allow_unmounted,
+                  "Where no view can be mounted, run the command in a copy at $CINNABAR_VIEW; the "
+                  "folder's own path then leads to the real files");
     add_json_option(*app, verb->json);
     run_when_chosen(*app, chosen, [verb] { return verb->run(); });
 }
