@@ -107,6 +107,7 @@ Result<Json> call_log(Log& log, const std::string& call, const Json& request) {
 Result<Json> restore(const Json& request) {
     RestoreOptions options;
     options.with_released = request.value("with_released", false);
+    options.allow_unproved = true;  // Archives of earlier releases have no file `runs`.
     if (request.contains("until")) options.until = lsn_of(request["until"]);
     return without_value(restore_pool(text_of(request, "path"), text_of(request, "archive"),
                                       text_of(request, "to"), options));

@@ -42,8 +42,8 @@ class Archived : public LogTest {
         std::ranges::sort(files);
         return files;
     }
-    Result<std::vector<Read>> restored(const RestoreOptions& with,
-                                       const std::string& stream = "s") {
+    Result<std::vector<Read>> restored(RestoreOptions with, const std::string& stream = "s") {
+        with.allow_unproved = true;  // Each refusal here must rest on evidence.
         const fs::path path = folder_ / "restored";
         fs::remove(path);
         return restore_pool(folder_ / "backup", archive_, path, with).map([&](const CopyReport&) {

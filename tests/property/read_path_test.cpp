@@ -103,14 +103,16 @@ class ReadPath : public LogTest {
     void expect_all_have(const Records& expected) {
         EXPECT_TRUE(records_in(path_) == expected) << "a reader";
         must(copy_pool(path_, folder_ / "copy", {.runner = runner_}));
-        must(restore_pool(path_, folder_ / "archive", folder_ / "restored", {.runner = runner_}));
+        must(restore_pool(path_, folder_ / "archive", folder_ / "restored",
+                          {.runner = runner_, .allow_unproved = true}));
         EXPECT_FALSE(must(salvage_pool(path_, folder_ / "saved", {.runner = runner_})).gaps());
         for (const char* name : {"copy", "restored", "saved"})
             EXPECT_TRUE(records_in(folder_ / name, options()) == expected) << name;
         if (!expected.empty()) {
             const Lsn until = expected[draw(expected.size())].lsn;
-            auto restored = restore_pool(path_, folder_ / "archive", folder_ / "part",
-                                         {.until = until, .runner = runner_});
+            auto restored =
+                restore_pool(path_, folder_ / "archive", folder_ / "part",
+                             {.until = until, .runner = runner_, .allow_unproved = true});
             // Without an atomic batch at the low-water mark, the log would end below that mark.
             const bool is_refused = until == expected[0].lsn &&
                                     atomic_batches_.contains(expected[0].payload) && !restored &&

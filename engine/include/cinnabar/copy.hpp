@@ -89,16 +89,19 @@ struct RestoreOptions {
     std::chrono::milliseconds lock_timeout{0};
     BulkRunner runner = {};  // These two are as in CopyOptions.
     bool overwrite_device = false;
+    // Restore although nothing proves that the archive continues the backup. If the pool was rolled
+    // back or cloned, the result may then mix two histories.
+    bool allow_unproved = false;
 };
 
 // Makes a pool of a backup and of the segments that were archived since (Log::set_archive). The
 // backup is the pool's own file or a direct copy_pool of it. The new pool has the backup's
 // low-water marks, and no archive. The backup and the archive are only read. Errors: those of
 // copy_pool; corrupt (a segment that is needed is missing or corrupt); invalid_argument (the
-// archive of another pool, or of another history of this one; `stream` is needed); not_found (the
-// archive; `stream`); never_appended (`until` is beyond what was archived); below_low_water (it is
-// below a mark of the backup, or it leaves out an atomic batch in which such a mark lies); locked
-// (the backup is open for writing).
+// archive of another pool, or possibly of another history of this one; `stream` is needed);
+// not_found (the archive; `stream`); never_appended (`until` is beyond what was archived);
+// below_low_water (it is below a mark of the backup, or it leaves out an atomic batch in which such
+// a mark lies); locked (the backup is open for writing).
 Result<CopyReport> restore_pool(const std::filesystem::path& backup,
                                 const std::filesystem::path& archive,
                                 const std::filesystem::path& to,
