@@ -49,8 +49,8 @@ static_assert(sizeof(cnb_create_options) == 32 && sizeof(cnb_open_options) == 64
                   sizeof(cnb_append_options) == 32 && sizeof(cnb_stream_state) == 104 &&
                   sizeof(cnb_record) == 56 && sizeof(cnb_written) == 64 &&
                   sizeof(cnb_participant_options) == 80 && sizeof(cnb_node_options) == 88 &&
-                  sizeof(cnb_crash_test) == 88 && sizeof(cnb_restore_options) == 40 &&
-                  sizeof(cnb_restore_point_options) == 32,
+                  sizeof(cnb_crash_test) == 88 && sizeof(cnb_restore_options) == 48 &&
+                  sizeof(cnb_restore_point_options) == 48 && sizeof(cnb_backup_options) == 16,
               "old programs state these sizes: take them still, and touch nothing behind");
 
 template <class T>

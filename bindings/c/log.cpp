@@ -109,9 +109,11 @@ int32_t cnb_log_get_archive(cnb_log* log, char** folder) {
 int32_t cnb_log_restore(const char* backup, const char* archive, const char* to,
                         const cnb_restore_options* options, char** json) {
     return guarded([&] {
-        const cnb_restore_options& stated = options_of(options);
+        const cnb_restore_options stated =
+            grown_options_of(options, offsetof(cnb_restore_options, allow_unproved));
         RestoreOptions restore{.with_released = stated.with_released != 0,
-                               .pool_bytes = stated.pool_bytes};
+                               .pool_bytes = stated.pool_bytes,
+                               .allow_unproved = stated.allow_unproved != 0};
         if (stated.until != 0 && stated.until != CNB_NO_LSN) restore.until = Lsn{stated.until};
         take(restore.stream, stated.stream);
         take(restore.lock_timeout, stated.lock_timeout_ms);

@@ -126,6 +126,7 @@ std::string c::json_of(const RestorePointReport& report) {
                    {"points_skipped", report.points_skipped},
                    {"segments_added", report.segments_added},
                    {"segments_left_out", report.segments_left_out},
+                   {"has_loss", report.has_loss},
                    {"pool", report.pool},
                    {"regions", report.regions},
                    {"left_out", report.left_out}});

@@ -14,8 +14,7 @@ int main() {
         return edit.declare(counter).map([&] { counter = std::byte{42}; });
     }));
 
-    const auto made = value_or_exit(cinnabar::back_up(*node, "counter.backup"));
-    for (const std::string& sentence : made.left_out) std::puts(sentence.c_str());
+    value_or_exit(cinnabar::back_up(*node, "counter.backup"));
 
     std::filesystem::create_directory("restored");
     value_or_exit(cinnabar::restore_point("counter.backup", "restored/counter.pool"));

@@ -57,17 +57,20 @@ bool has_new_participants(const log::PoolSurvey& before, const log::PoolSurvey& 
            !std::ranges::equal(before.services, after.services, {}, name, name);
 }
 
-// Returns why segments are left out, or nothing if the survey has got all of them.
+// Returns why segments are left out, or nothing if the survey has got all of them. It sets
+// `has_loss` if the cause is a missing or corrupt file.
 std::optional<std::string> continue_survey(const log::Archive& archive, const pool::Space& old,
-                                           const BulkRunner& runner, log::PoolSurvey& survey) {
-    const std::string by_hand =
-        ". To add them nevertheless: cinnabar restore NEW " + quoted(archive.folder()) + " NEWER";
+                                           const BulkRunner& runner, log::PoolSurvey& survey,
+                                           bool& has_loss) {
+    const std::string by_hand = ". To add them nevertheless: cinnabar restore NEW " +
+                                quoted(archive.folder()) + " NEWER --allow-unproved";
     std::string of_several = "the streams would not end at one moment" + by_hand;
     if (survey.streams.size() > 1) return of_several;
-    const auto continued = [&](std::optional<Lsn> until) {
+    const auto continued = [&](std::optional<Lsn> until, bool allow_unproved = false) {
         log::PoolSurvey longer = survey;
-        auto done = log::continue_from_archive(old, archive.folder(),
-                                               {.until = until, .runner = runner}, longer);
+        auto done = log::continue_from_archive(
+            old, archive.folder(),
+            {.until = until, .runner = runner, .allow_unproved = allow_unproved}, longer);
         const auto is_about_archive = [](const Error& error) {
             return error.code != Errc::aborted && error.code != Errc::no_memory &&
                    error.code != Errc::no_resource;
@@ -79,7 +82,15 @@ std::optional<std::string> continue_survey(const log::Archive& archive, const po
     std::optional<std::string> why;
     if (!longer) {
         const Error error = longer.error();
+        if (error.code == Errc::invalid_argument) {  // It is or may be of another history.
+            const auto unproved = continued({}, true);
+            if (!unproved) return error.message;
+            return unproved->streams.size() != 1
+                       ? of_several
+                       : "nothing proves that they continue the point" + by_hand;
+        }
         why = error.message;
+        has_loss = true;
         const uint64_t sound_below = error.lsn.value_or(Lsn{0}).value / old.span() * old.span();
         if (error.code != Errc::corrupt || survey.streams.empty() ||
             sound_below <= survey.streams.front().end)
@@ -140,7 +151,7 @@ void add_newer_segments(const Folder& folder, const Listing& listing, const Pool
         options.until            ? "their times are unknown; restore without a time to get them"
         : !point.regions.empty() ? "the node's regions would not match them"
         : *is_rolled_back        ? "the pool was rolled back, and they may be from before that"
-                                 : continue_survey(*archive, old, options.runner, survey);
+                          : continue_survey(*archive, old, options.runner, survey, report.has_loss);
     if (why) report.segments_left_out = count_newer(*archive, *archived, survey, point.span());
     report.segments_added = newer - std::min(newer, report.segments_left_out);
     const auto segments = [&](uint64_t count) {

@@ -105,4 +105,10 @@ std::vector<std::string> left_out_of(const PoolState& state) {
     return sentences;
 }
 
+std::string joined(const std::vector<std::string>& sentences) {
+    std::string text;
+    for (const std::string& sentence : sentences) text += (text.empty() ? "" : "; ") + sentence;
+    return text;
+}
+
 }  // namespace cinnabar::backup

@@ -29,4 +29,7 @@ bool lacks_regions(const PoolState& state, const ServiceEntry& service);
 // A sentence for each service whose data is not in the point.
 std::vector<std::string> left_out_of(const PoolState& state);
 
+// Joins sentences for the message of an error.
+std::string joined(const std::vector<std::string>& sentences);
+
 }  // namespace cinnabar::backup

@@ -21,14 +21,24 @@ void note_missing_before(const Folder& folder, Time next, Time listed, RestorePo
                                 "point that is closer to the time");
 }
 
+// Its only notes are about released records that are lost.
+Point point_with_released(const Folder& folder, Time time, RestorePointReport& report) {
+    const size_t notes = report.pool.notes.size();
+    Point point = load_with_released(folder, time, report.pool.notes);
+    report.has_loss |= report.pool.notes.size() != notes;
+    return point;
+}
+
 Point choose_point(const Folder& folder, const Listing& listing, const RestorePointOptions& options,
                    RestorePointReport& report) {
     std::span<const Time> points = listing.points;
     if (options.until) {
         const auto after = std::ranges::upper_bound(
             points, point_at(folder, listing, *options.until, report.pool.notes));
-        if (after != points.end()) note_missing_before(folder, *after, after[-1], report);
-        if (*options.until > point_time(clock_now()) && *options.until != point_time(after[-1]))
+        const bool is_named = *options.until == point_time(after[-1]);
+        if (after != points.end() && !is_named)
+            note_missing_before(folder, *after, after[-1], report);
+        if (*options.until > point_time(clock_now()) && !is_named)
             report.pool.notes.push_back(time_text(*options.until) + " is in the future");
         points = {points.begin(), after};
     } else if (!listing.data.empty() && listing.data.back().time > points.back()) {
@@ -36,7 +46,7 @@ Point choose_point(const Folder& folder, const Listing& listing, const RestorePo
     }
     auto newest = caught([&] { return load_point(folder, points.back()); });
     if (newest && !options.with_released) return std::move(*newest);
-    if (newest) return load_with_released(folder, points.back(), report.pool.notes);
+    if (newest) return point_with_released(folder, points.back(), report);
     if (!is_incomplete(newest.error())) throw newest.error();
     const std::optional<Time> complete = last_complete_point(folder, points);
     if (!complete)
@@ -48,7 +58,7 @@ Point choose_point(const Folder& folder, const Listing& listing, const RestorePo
     report.pool.notes.push_back(newest.error().message + ", so the point of " +
                                 text_of(points.back()) +
                                 " is incomplete; the last complete one is " + text_of(*complete));
-    return options.with_released ? load_with_released(folder, *complete, report.pool.notes)
+    return options.with_released ? point_with_released(folder, *complete, report)
                                  : load_point(folder, *complete);
 }
 
@@ -113,6 +123,10 @@ void make_pool(const Folder& folder, const Listing& listing, const Point& point,
     survey.notes = std::move(report.pool.notes);
     if (!options.until || point.manifest().time == listing.points.back())
         add_newer_segments(folder, listing, pool, old, options, survey, report);
+    if (report.has_loss && !options.allow_loss)
+        throw_error(Errc::gap, "nothing was restored, because " + quoted(folder.root()) +
+                                   " has lost files: " + joined(survey.notes) +
+                                   ". Put them back, or set allow_loss to restore what is left");
     report.pool =
         value_of(log::make_restored_pool(old, survey, pool.pool_bytes, folder.directory(), to,
                                          {.pool_bytes = options.pool_bytes,
@@ -200,7 +214,12 @@ RestorePointReport restore(const Folder& folder, const std::filesystem::path& to
     }
     const Point point = choose_point(folder, listing, options, report);
     report.time = point_time(point.manifest().time);
+    report.has_loss |= report.points_skipped != 0;
     report.left_out = left_out_of(point.pool());
+    if (!report.left_out.empty() && !options.allow_partial)
+        throw_error(Errc::gap, "nothing was restored, because " + quoted(folder.root()) +
+                                   " lacks data: " + joined(report.left_out) +
+                                   ". If that data has another backup, set allow_partial");
     report.regions = name_regions(point.pool(), to);
     make_files(folder, listing, point, to, options, report);
     if (point.manifest().is_skewed) report.pool.notes.emplace_back(kSkewedNote);

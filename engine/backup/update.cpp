@@ -28,6 +28,7 @@ class Updater {
             const BackupOptions& options)
         : node_(node),
           runner_(options.runner),
+          allows_partial_(options.allow_partial),
           folder_(anchored(folder)),
           pool_(anchored(pool), options.lock_timeout),
           claim_(folder_, pool_, listing_) {
@@ -59,6 +60,12 @@ class Updater {
             if (!last_) report = add_point(regions);
         }
         folder_.write_heartbeat({newest_, began, pool_.file_identity(), sound_.digest()});
+        // The point comes first, because a part of the data is better than none.
+        if (!report.left_out.empty() && !allows_partial_)
+            throw_error(Errc::gap, quoted(folder_.root()) +
+                                       " has the pool, but cannot restore all data: " +
+                                       joined(report.left_out) +
+                                       ". If that data has another backup, set allow_partial");
         return report;
     }
 
@@ -284,6 +291,7 @@ class Updater {
 
     Node* const node_;
     const BulkRunner runner_;
+    const bool allows_partial_;
     const Folder folder_;
     LivePool pool_;
     Listing listing_;  // Only the constructor uses it.

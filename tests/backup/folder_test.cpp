@@ -46,7 +46,7 @@ TEST_F(Folders, AnInterruptedCopyRestoresItsLastCompletePoint) {
             const fs::path copy = folder_ / "points" / file.filename();
             overwrite(file, copy);
             if (!is_whole) fs::resize_file(copy, random() % fs::file_size(file));
-            const auto restored = restore();
+            const auto restored = restore({.allow_loss = true});
             const auto verified = verify_backup(folder_);
             if (!restored) {
                 EXPECT_EQ(code_of(restored), Errc::not_found) << restored.error().message;
@@ -113,7 +113,8 @@ TEST_F(Folders, ACopyThatKeepsPrunedFilesStillUsesAndChecksThem) {
     EXPECT_EQ(faulty_files(), std::set{oldest});
     fs::remove(oldest);
     EXPECT_EQ(faulty_files(), std::set{oldest});
-    const CopyReport less = must(restore({.with_released = true})).pool;
+    EXPECT_EQ(code_of(restore({.with_released = true})), Errc::gap);
+    const CopyReport less = must(restore({.with_released = true, .allow_loss = true})).pool;
     EXPECT_TRUE(less.streams.at(0).records < records && mentions(less.notes, "not restored"));
 }
 
@@ -214,7 +215,9 @@ TEST_F(Folders, ACopyThatLacksItsNewestPointSaysSo) {
     EXPECT_TRUE(mentions(must(verify_backup(folder_)).notes, "newer than its last point"));
     fs::remove(files(".zst").back());
     EXPECT_EQ(faulty_files(), std::set{manifest});
-    const RestorePointReport restored = must(restore());
+    EXPECT_EQ(code_of(restore()), Errc::gap);
+    EXPECT_FALSE(fs::exists(restored_));
+    const RestorePointReport restored = must(restore({.allow_loss = true}));
     EXPECT_TRUE(restored.points_skipped == 1 && mentions(restored.pool.notes, "is missing"));
     EXPECT_EQ(must(restore({.until = restored.time})).points_skipped, 0U);
 }
@@ -298,8 +301,10 @@ TEST_F(Folders, ATimeSelectsTheLastPointThatIsNotLater) {
     EXPECT_EQ(must(restore({.until = second + tick})).time, second);
     EXPECT_EQ(must(restore({.until = PointTime::max()})).time, points_.rbegin()->first);
     fs::remove(files(".point").at(1));
-    EXPECT_EQ(must(restore({.until = second})).points_skipped, 1U);
-    EXPECT_EQ(code_of(restore_point(folder_, restored_)), Errc::already_exists);
+    EXPECT_EQ(code_of(restore({.until = second})), Errc::gap);
+    EXPECT_EQ(must(restore({.until = first})).points_skipped, 0U);
+    EXPECT_EQ(must(restore({.until = second, .allow_loss = true})).points_skipped, 1U);
+    EXPECT_EQ(code_of(restore_point(folder_, restored_, {.until = first})), Errc::already_exists);
     EXPECT_EQ(code_of(restore_point(top_ / "nothing", top_ / "new")), Errc::not_found);
 }
 
@@ -341,7 +346,7 @@ TEST_F(Folders, PruningNeverLeavesOnlyBrokenPoints) {
     points_.erase(points_.rbegin()->first);
     expect_all_points_restore();
     EXPECT_EQ(must(prune_backup(folder_, seconds(0))).first_kept, points_.rbegin()->first);
-    EXPECT_EQ(must(restore()).time, points_.rbegin()->first);
+    EXPECT_EQ(must(restore({.allow_loss = true})).time, points_.rbegin()->first);
 }
 
 // The backup stops after one point, and the writer archives on.
@@ -404,15 +409,18 @@ TEST_F(NewerSegments, AreRestoredUpToOneThatIsCorruptOrMissing) {
     archive_more();
     const std::vector<fs::path> all = segments();
     log_test::flip_byte(all.back(), kSegmentBytes / 2);
-    RestorePointReport report = must(restore());
+    EXPECT_EQ(code_of(restore()), Errc::gap);
+    RestorePointReport report = must(restore({.allow_loss = true}));
     EXPECT_TRUE(report.segments_left_out == 1 && mentions(report.pool.notes, all.back()));
     EXPECT_GT(expect_prefix(), 80U);
     fs::remove(all.at(3));
-    report = must(restore());
+    EXPECT_EQ(code_of(restore()), Errc::gap);
+    report = must(restore({.allow_loss = true}));
     EXPECT_TRUE(report.segments_added == 2 && mentions(report.pool.notes, all.at(3)));
     EXPECT_GT(expect_prefix(), 20U);
     fs::remove(folder_ / "pool-id");
-    expect_point_alone("pool-id");
+    EXPECT_EQ(code_of(restore()), Errc::gap);
+    expect_point_alone("pool-id", {.allow_loss = true});
 }
 
 TEST_F(NewerSegments, OfSeveralStreamsAreOnlyMentioned) {
@@ -424,7 +432,8 @@ TEST_F(NewerSegments, OfSeveralStreamsAreOnlyMentioned) {
     archive_more();
     expect_point_alone("one moment");
     // The note advises this.
-    const CopyReport added = must(restore_pool(restored_, folder_, top_ / "newer"));
+    const CopyReport added =
+        must(restore_pool(restored_, folder_, top_ / "newer", {.allow_unproved = true}));
     EXPECT_GT(added.streams.at(0).records, 80U);
 }
 

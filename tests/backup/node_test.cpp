@@ -228,7 +228,7 @@ TEST_P(Regions, APointWithoutThemDoesNotReplaceOneWithThem) {
     EXPECT_EQ(code_of(back_up(pool_, folder_)), Errc::invalid_argument);
     // Release 0.3.0 has added such points.
     whole = must(back_up(*node, folder_)).time;
-    must(back_up(pool_, top_ / "outside"));
+    must(back_up(pool_, top_ / "outside", {.allow_partial = true}));
     fs::copy(top_ / "outside" / "points", folder_ / "points",
              fs::copy_options::skip_existing | fs::copy_options::recursive);
     const PruneReport report = must(prune_backup(folder_, std::chrono::seconds(0)));
@@ -241,7 +241,7 @@ TEST_P(Regions, TheLastPointWithThemIsNotPrunedWhileItCannotBeExamined) {
     must(move_one(*node, memory, 1));
     must(back_up(*node, folder_));
     const fs::path data = files(".zst").at(0), manifest = files(".point").at(0);
-    must(back_up(pool_, top_ / "outside"));
+    must(back_up(pool_, top_ / "outside", {.allow_partial = true}));
     fs::copy(top_ / "outside" / "points", folder_ / "points",
              fs::copy_options::skip_existing | fs::copy_options::recursive);
     for (const fs::path& file : {data, manifest}) {
@@ -302,7 +302,20 @@ TEST_F(Nodes, ArchivedSegmentsAreRestoredUnlessThereAreRegions) {
     }
 }
 
-TEST_F(Nodes, DataOutsideOfTheBackupIsNamed) {
+TEST_F(Nodes, NoOtherUserCanReadABackupOrItsRestore) {
+    const mode_t old_mask = ::umask(0);
+    RecoverableMemory memory("memory", {.regions = {{top_ / "region", 4096}}});
+    must(back_up(*must(Node::open(pool_, {.services = {&memory}})), folder_));
+    fs::create_directory(top_ / "new");
+    must(restore_point(folder_, top_ / "new" / "pool"));
+    ::umask(old_mask);
+    for (const fs::path& place : {folder_, top_ / "new"})
+        for (const auto& entry : fs::recursive_directory_iterator(place))
+            EXPECT_EQ(entry.status().permissions() & ~fs::perms::owner_all, fs::perms::none)
+                << entry.path();
+}
+
+TEST_F(Nodes, DataOutsideOfTheBackupIsAnErrorUnlessAllowed) {
     fs::create_directory(top_ / "files");
     Bank bank;
     RecoverableMemory memory("memory", {.regions = {{top_ / "region", 4096}}});
@@ -314,11 +327,17 @@ TEST_F(Nodes, DataOutsideOfTheBackupIsNamed) {
     must(files.make_directory(transaction.tid(), "made"));
     must(transaction.commit());
 
-    const std::vector<std::string> from_outside = must(back_up(pool_, folder_)).left_out;
+    const BackupOptions partial{.allow_partial = true};
+    EXPECT_EQ(code_of(back_up(pool_, folder_)), Errc::gap);
+    EXPECT_EQ(must(verify_backup(folder_)).ranges.size(), 1U);
+    EXPECT_EQ(code_of(restore({.allow_loss = true})), Errc::gap);
+    EXPECT_FALSE(fs::exists(restored_));
+    const std::vector<std::string> from_outside = must(back_up(pool_, folder_, partial)).left_out;
     EXPECT_TRUE(from_outside.size() == 2 &&
                 mentions(from_outside, "regions of participant 'memory'"));
-    EXPECT_EQ(must(restore()).left_out, from_outside);
-    const std::vector<std::string> whole = must(back_up(*node, folder_)).left_out;
+    EXPECT_EQ(must(restore({.allow_partial = true})).left_out, from_outside);
+    EXPECT_EQ(code_of(back_up(*node, folder_)), Errc::gap);
+    const std::vector<std::string> whole = must(back_up(*node, folder_, partial)).left_out;
     EXPECT_TRUE(whole.size() == 1 && mentions(whole, "folder of files of participant 'files'"));
     EXPECT_EQ(code_of(back_up(pool_, folder_)), Errc::invalid_argument);
     EXPECT_EQ(must(verify_backup(folder_)).left_out, whole);

@@ -364,7 +364,7 @@ TEST_F(Update, TheLagIsZeroUntilThePoolChanges) {
     add_point();
     fs::remove(files(".zst").back());
     EXPECT_TRUE(must(examine_backup(pool_, folder_)).is_behind);
-    must(restore());
+    must(restore({.allow_loss = true}));
     EXPECT_EQ(code_of(examine_backup(restored_, folder_)), Errc::not_found);
 }
 

@@ -9,7 +9,7 @@ import time
 import unittest
 from pathlib import Path
 
-from program import CORRUPT, IO, PROGRAM, TIMEOUT_S, ProgramTest
+from program import CORRUPT, GAPS, IO, PROGRAM, TIMEOUT_S, ProgramTest
 
 ROOT = Path(__file__).parents[2]
 MANUAL = (ROOT / "engine/doc/operating/BACKUP.md").read_text().splitlines()
@@ -71,10 +71,10 @@ class Recipe(ProgramTest):
         return subprocess.run(words, env=self.environment, capture_output=True,
                               timeout=TIMEOUT_S).returncode
 
-    def restored(self, folder):
+    def restored(self, folder, code=0):
         new = Path(self.folder, "new")
         new.unlink(missing_ok=True)
-        self.ok("restore", "--from", folder, new)
+        self.expect(code, "restore", "--from", folder, new)
         return self.ok("dump", new, "--stream", "s")
 
     def wait_until(self, condition):
@@ -99,7 +99,7 @@ class Recipe(ProgramTest):
         finally:
             os.killpg(slow.pid, signal.SIGKILL)
             slow.wait()
-        self.assertEqual(self.restored(self.far), before)
+        self.assertEqual(self.restored(self.far, GAPS), before)
         self.back_up()
         self.assertEqual(self.code_of(copy), 0)
         self.assertEqual(self.restored(self.far), self.dump())

@@ -10,7 +10,8 @@ import time
 import unittest
 from pathlib import Path
 
-from program import CORRUPT, IO, LOCKED, OK, PROGRAM, TIMEOUT_S, USAGE, ProgramTest
+from plain_path import plain_path
+from program import CORRUPT, GAPS, IO, LOCKED, OK, PROGRAM, TIMEOUT_S, USAGE, ProgramTest
 
 GOLDEN = Path(__file__).parent.parent / "golden"
 LATE = 8
@@ -159,7 +160,7 @@ class Clocks(BackupTest):
 
     @staticmethod
     def on(day):
-        return {"env": {**os.environ, "LD_PRELOAD": os.environ["SHIFTED_CLOCK"],
+        return {"env": {**os.environ, "LD_PRELOAD": plain_path(os.environ["SHIFTED_CLOCK"]),
                         "CLOCK_SHIFT_S": str(int(day * DAY_S)),
                         "ASAN_OPTIONS": "verify_asan_link_order=0"}}
 
@@ -364,16 +365,38 @@ class Golden(BackupTest):
                              for path in (copy, self.new)]
                     self.assertEqual(*dumps)
 
-    def test_the_data_of_postgresql_and_rocksdb_is_said_to_be_missing(self):
+    def test_a_backup_that_lacks_the_data_of_a_participant_fails(self):
         for name, said in ("postgres-1", "PostgreSQL"), ("postgres-2", "PostgreSQL"), (
                 "rocksdb-2", "RocksDB"):
             with self.subTest(name), tarfile.open(GOLDEN / f"{name}.tar.xz") as archive:
                 pool = max(archive.getmembers(), key=lambda member: member.size)
                 Path(self.pool).write_bytes(archive.extractfile(pool).read())
                 self.backup = Path(self.folder, name)
-                self.assertIn(said, self.ok_json("backup", self.pool, self.backup)["left_out"][0])
-                self.assertIn(said, self.expect(OK, "restore", "--from", self.backup,
-                                                f"{self.backup}.new").stderr.decode())
+                restored = Path(f"{self.backup}.new")
+                for words in (("backup", self.pool, self.backup),
+                              ("backup", self.pool, self.backup, "--check-lag", "1h"),
+                              ("backup", "--verify", self.backup),
+                              ("restore", "--from", self.backup, restored)):
+                    self.assertIn(said.encode(), self.expect(GAPS, *words).stderr)
+                    self.assertEqual(restored.exists(), words[0] == "restore")
+                    restored.unlink(missing_ok=True)
+                    self.assertIn(said, self.ok_json(*words, "--allow-partial")["left_out"][0])
+                self.expect(GAPS, "backup", self.pool, self.backup, "--follow")
+
+    def test_a_restore_that_skips_a_newer_point_fails(self) -> None:
+        pool, folder = Path(self.folder, "skipped.pool"), Path(self.folder, "skipped")
+        self.pool = str(pool)
+        self.create()
+        times = []
+        for record in b"ore\n", b"tin\n":
+            self.append(record)
+            times.append(self.ok_json("backup", pool, folder)["time"])
+        max(folder.glob("points/*.zst")).unlink()
+        for code, words in ((GAPS, []), (GAPS, ["--allow-partial"]),
+                            (GAPS, ["--until-time", times[1]]), (OK, ["--until-time", times[0]])):
+            pool.unlink()
+            self.expect(code, "restore", "--from", folder, pool, *words)
+            self.assertEqual(self.dump(), b"ore\n")
 
 
 if __name__ == "__main__":

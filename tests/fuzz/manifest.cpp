@@ -46,7 +46,8 @@ void restore(const Seed& seed, Bytes bytes) {
         std::filesystem::temp_directory_path() / "fuzz.restored";
     std::filesystem::remove_all(directory);
     std::filesystem::create_directory(directory);
-    if (restore_point(seed.folder.root(), directory / "pool", {.pool_bytes = 8 << 20}))
+    if (restore_point(seed.folder.root(), directory / "pool",
+                      {.pool_bytes = 8 << 20, .allow_partial = true, .allow_loss = true}))
         (void)Log::open(directory / "pool", emulated());
 }
 

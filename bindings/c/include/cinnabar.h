@@ -189,6 +189,7 @@ typedef struct cnb_restore_options {
     uint64_t pool_bytes;
     uint32_t with_released;
     uint32_t lock_timeout_ms;
+    uint64_t allow_unproved;  // Since ABI version 19.
 } cnb_restore_options;
 // restore_pool, with its report.
 int32_t cnb_log_restore(const char* backup, const char* archive, const char* to,
@@ -196,18 +197,28 @@ int32_t cnb_log_restore(const char* backup, const char* archive, const char* to,
 
 // Continuous backup, as in cinnabar/backup.hpp, since ABI version 10. Each call gives its report,
 // in which times are text. See also cnb_backup_node().
-// back_up: durable at return.
+// back_up: durable at return. CNB_E_GAP: the point lacks data that a participant keeps elsewhere.
 int32_t cnb_backup_pool(const char* path, const char* folder, char** json);
+typedef struct cnb_backup_options {
+    size_t size;
+    uint64_t allow_partial;
+} cnb_backup_options;
+// The same with options. Since ABI version 19.
+int32_t cnb_backup_pool_with(const char* path, const char* folder,
+                             const cnb_backup_options* options, char** json);
 typedef struct cnb_restore_point_options {
     size_t size;
     int64_t until_us;  // Microseconds since 1970. 0: the newest point.
     uint64_t pool_bytes;
     uint64_t with_released;
+    uint64_t allow_partial;  // These two are of ABI version 19.
+    uint64_t allow_loss;
 } cnb_restore_point_options;
 // restore_point
 int32_t cnb_backup_restore(const char* folder, const char* to,
                            const cnb_restore_point_options* options, char** json);
-// verify_backup. Faulty files are no error, but are listed under "faults". `json` must not be NULL.
+// verify_backup. Its findings are no error, but are listed under "faults" and "left_out". `json`
+// must not be NULL.
 int32_t cnb_backup_verify(const char* folder, char** json);
 enum { CNB_PRUNE_DRY_RUN = 1, CNB_PRUNE_ACROSS_GAPS = 2 };
 // prune_backup
@@ -667,6 +678,9 @@ int32_t cnb_node_counters(cnb_node* node, char** json);
 int32_t cnb_node_metrics(cnb_node* node, char** text);
 // back_up of a node, with its regions: durable at return. Since ABI version 10.
 int32_t cnb_backup_node(cnb_node* node, const char* folder, char** json);
+// The same with options. Since ABI version 19.
+int32_t cnb_backup_node_with(cnb_node* node, const char* folder, const cnb_backup_options* options,
+                             char** json);
 
 // Node::begin; `deadline_ms` 0: the node's. Close it, also after its commit or abort.
 int32_t cnb_transaction_begin(cnb_node* node, uint32_t deadline_ms, cnb_transaction** transaction,

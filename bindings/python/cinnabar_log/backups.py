@@ -27,26 +27,35 @@ def _microseconds(time: datetime | str) -> int:
     return (moment - _EPOCH) // timedelta(microseconds=1) or -1  # In C, 0 means the newest.
 
 
-def backup(pool: Path, folder: Path) -> dict[str, Any]:
+def backup(pool: Path, folder: Path, *, allow_partial: bool = False) -> dict[str, Any]:
     """Adds a restore point with all that is durable in the pool, also beside a writer. It copies
-    only what the folder lacks. For a node with recoverable memory, use Node.backup."""
-    return dict(json.loads(_native.backup_pool(os.fsencode(pool), os.fsencode(folder))))
+    only what the folder lacks. For a node with recoverable memory, use Node.backup. If the point
+    lacks data that a participant keeps outside of the pool, it is added, and Gap is raised, unless
+    `allow_partial` is true."""
+    return dict(json.loads(
+        _native.backup_pool(os.fsencode(pool), os.fsencode(folder), allow_partial)))
 
 
 def restore_point(folder: Path, new: Path, *, until: datetime | str | None = None,
-                  with_released: bool = False, pool_bytes: int = 0) -> dict[str, Any]:
+                  with_released: bool = False, pool_bytes: int = 0, allow_partial: bool = False,
+                  allow_loss: bool = False) -> dict[str, Any]:
     """Makes a pool of the newest complete point, or of the last one at or before `until`. Regions
     are put into the directory of `new`. `with_released` begins with the oldest records of that
     point's history, instead of its low-water marks. Without `until`, newer archived segments are
-    added where that is consistent; "segments_left_out" counts the others."""
+    added where that is consistent; "segments_left_out" counts the others.
+
+    It raises Gap and makes nothing if the point lacks data that a participant keeps outside of the
+    pool, unless `allow_partial` is true. It does the same if the folder has lost files with records
+    that were asked for, unless `allow_loss` is true."""
     return dict(json.loads(_native.backup_restore(
         os.fsencode(folder), os.fsencode(new), 0 if until is None else _microseconds(until),
-        pool_bytes, with_released)))
+        pool_bytes, with_released, allow_partial, allow_loss)))
 
 
 def verify_backup(folder: Path) -> dict[str, Any]:
     """Reads the whole folder. The result has the restorable "ranges", and the "faults": files that
-    are missing or corrupt. Those raise no exception."""
+    are missing or corrupt. "left_out" names the data that is not in the backup. Neither raises an
+    exception."""
     return dict(json.loads(_native.backup_verify(os.fsencode(folder))))
 
 

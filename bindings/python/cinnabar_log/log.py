@@ -35,14 +35,15 @@ def salvage(old: Path, new: Path, *, pool_bytes: int = 0) -> dict[str, Any]:
 
 def restore(backup: Path, archive: Path, new: Path, *, until: int | None = None, stream: str = "",
             with_released: bool = False, pool_bytes: int = 0,
-            lock_timeout: float = 0) -> dict[str, Any]:
+            lock_timeout: float = 0, allow_unproved: bool = False) -> dict[str, Any]:
     """Makes a pool of a backup and of the segments that were archived since. `until` is the last
     LSN to restore of `stream`, which may be left out if the pool has only one. `with_released`
-    begins with the oldest archived segment instead of the backup's low-water marks."""
+    begins with the oldest archived segment instead of the backup's low-water marks.
+    `allow_unproved` restores although nothing proves that the archive continues the backup."""
     last = 0 if until is None else until or 1  # In C, 0 means all. No record starts at 0 or 1.
     return dict(json.loads(_native.log_restore(
         os.fsencode(backup), os.fsencode(archive), os.fsencode(new), last, stream, pool_bytes,
-        with_released, milliseconds(lock_timeout))))
+        with_released, milliseconds(lock_timeout), allow_unproved)))
 
 
 def set_mirror(path: Path, mirror: Path | None, *, lock_timeout: float = 0) -> None:

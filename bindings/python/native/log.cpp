@@ -275,40 +275,47 @@ void add_storage(py::module_& module) {
         blocking(cnb_log_repair, c_text(path), lock_timeout_ms, &json);
         return take_text(json);
     });
-    module.def(
-        "log_restore", [](Name backup, Name archive, Name to, uint64_t until, Name stream,
-                          uint64_t pool_bytes, bool with_released, uint32_t lock_timeout_ms) {
-            const cnb_restore_options options{.size = sizeof options,
-                                              .until = until,
-                                              .stream = c_text(stream),
-                                              .pool_bytes = pool_bytes,
-                                              .with_released = with_released,
-                                              .lock_timeout_ms = lock_timeout_ms};
-            char* json = nullptr;
-            blocking(cnb_log_restore, c_text(backup), c_text(archive), c_text(to), &options, &json);
-            return take_text(json);
-        });
+    module.def("log_restore", [](Name backup, Name archive, Name to, uint64_t until, Name stream,
+                                 uint64_t pool_bytes, bool with_released, uint32_t lock_timeout_ms,
+                                 bool allow_unproved) {
+        const cnb_restore_options options{.size = sizeof options,
+                                          .until = until,
+                                          .stream = c_text(stream),
+                                          .pool_bytes = pool_bytes,
+                                          .with_released = with_released,
+                                          .lock_timeout_ms = lock_timeout_ms,
+                                          .allow_unproved = allow_unproved};
+        char* json = nullptr;
+        blocking(cnb_log_restore, c_text(backup), c_text(archive), c_text(to), &options, &json);
+        return take_text(json);
+    });
 }
 
 void add_backup(py::module_& module) {
-    module.def("backup_pool", [](Name path, Name folder) {
+    module.def("backup_pool", [](Name path, Name folder, bool allow_partial) {
+        const cnb_backup_options options{sizeof options, allow_partial ? 1U : 0U};
         char* json = nullptr;
-        blocking(cnb_backup_pool, c_text(path), c_text(folder), &json);
+        blocking(cnb_backup_pool_with, c_text(path), c_text(folder), &options, &json);
         return take_text(json);
     });
-    module.def("backup_node", [](const Handle& node, Name folder) {
+    module.def("backup_node", [](const Handle& node, Name folder, bool allow_partial) {
+        const cnb_backup_options options{sizeof options, allow_partial ? 1U : 0U};
         char* json = nullptr;
-        blocking(cnb_backup_node, node, c_text(folder), &json);
+        blocking(cnb_backup_node_with, node, c_text(folder), &options, &json);
         return take_text(json);
     });
-    module.def("backup_restore",
-               [](Name folder, Name to, int64_t until_us, uint64_t pool_bytes, bool with_released) {
-                   const cnb_restore_point_options options{sizeof options, until_us, pool_bytes,
-                                                           with_released ? 1U : 0U};
-                   char* json = nullptr;
-                   blocking(cnb_backup_restore, c_text(folder), c_text(to), &options, &json);
-                   return take_text(json);
-               });
+    module.def("backup_restore", [](Name folder, Name to, int64_t until_us, uint64_t pool_bytes,
+                                    bool with_released, bool allow_partial, bool allow_loss) {
+        const cnb_restore_point_options options{sizeof options,
+                                                until_us,
+                                                pool_bytes,
+                                                with_released ? 1U : 0U,
+                                                allow_partial ? 1U : 0U,
+                                                allow_loss ? 1U : 0U};
+        char* json = nullptr;
+        blocking(cnb_backup_restore, c_text(folder), c_text(to), &options, &json);
+        return take_text(json);
+    });
     module.def("backup_verify", [](Name folder) {
         char* json = nullptr;
         blocking(cnb_backup_verify, c_text(folder), &json);

@@ -21,6 +21,7 @@ static void a_pool_is_restored_to_a_time(void) {
     OK(cnb_backup_pool("pool", "folder", NULL));
     OK(cnb_close(log));
 
+    earlier.size = offsetof(cnb_restore_point_options, allow_partial);  // That of ABI version 10.
     OK(cnb_backup_restore("folder", "earlier", &earlier, &text));
     EXPECT(says(text, "\"records\":1"));
     FAILS(INVALID_ARGUMENT, cnb_backup_verify("folder", NULL));
@@ -42,6 +43,9 @@ static void a_node_backs_itself_up(void) {
     OK(cnb_node_open("node", NULL, &node));
     FAILS(INVALID_ARGUMENT, cnb_backup_node(node, "folder", NULL));
     OK(cnb_backup_node(node, "own", NULL));
+    const cnb_backup_options options = {.size = sizeof options, .allow_partial = 1};
+    OK(cnb_backup_node_with(node, "own", &options, NULL));
+    OK(cnb_backup_pool_with("node", "own", &options, NULL));
     OK(cnb_close(node));
     OK(cnb_backup_restore("own", "restored", NULL, &text));
     EXPECT(says(text, "transactions"));

@@ -40,12 +40,31 @@ def test_a_pool_is_restored_to_a_time(folder, pool):
     assert fault["path"].endswith(lost) and fault["error"]["code"] == "not_found"
 
 
+def test_a_restore_that_would_skip_a_newer_point_raises(folder: str, pool: str) -> None:
+    with cnb.Log(pool) as log:
+        stream = log.stream("ore", create=True)
+        for payload in b"one", b"two":
+            stream.append(payload)
+            cnb.backup(pool, "backup")
+    lost = max(name for name in os.listdir("backup/points") if name.endswith(".zst"))
+    os.remove(f"backup/points/{lost}")
+    with pytest.raises(cnb.Gap, match=lost):
+        cnb.restore_point("backup", "new")
+    assert cnb.restore_point("backup", "new", allow_loss=True)["has_loss"]
+    assert payloads("new") == [b"one"]
+
+
 def test_a_node_backs_itself_up_with_its_region(folder, pool):
     memory = cnb.RecoverableMemory("bank", [("region", 4096)])
     with cnb.Node(pool, [memory]) as node:
         with node.begin() as transaction, memory.edit(transaction.tid) as edit:
             edit.write(0, b"gold")
-        assert "regions" in cnb.backup(pool, "backup")["left_out"][0]
+        with pytest.raises(cnb.Gap, match="regions"):
+            cnb.backup(pool, "backup")
+        with pytest.raises(cnb.Gap, match="regions"):
+            cnb.restore_point("backup", "useless")
+        assert cnb.backup(pool, "backup", allow_partial=True)["left_out"]
+        assert cnb.restore_point("backup", "useless", allow_partial=True)["left_out"]
         assert node.backup("backup")["left_out"] == []
     os.mkdir("new")
     assert cnb.restore_point("backup", "new/pool")["regions"][0]["path"] == "new/region"

@@ -12,6 +12,7 @@
 #include "option_checks.hpp"
 #include "os/sandbox.hpp"
 #include "output.hpp"
+#include "partial_backup.hpp"
 #include "pool_options.hpp"
 #include "times.hpp"
 
@@ -53,6 +54,7 @@ struct BackupVerb {
     std::string pool, folder, verify_folder, prune_folder;
     std::optional<milliseconds> interval, keep, lag_max;
     bool follow = false, dry_run = false, across_gaps = false, json = false;
+    bool allow_partial = false;
     uint32_t lock_timeout_ms = 0;
     uint32_t jobs = 0;
 
@@ -61,6 +63,13 @@ struct BackupVerb {
         if (!prune_folder.empty()) return prune();
         if (lag_max) return check_lag(*lag_max);
         return follow ? keep_following() : back_up_once();
+    }
+
+    // The verb judges a partial backup itself, so that it can print the report.
+    BackupOptions options_with(BulkRunner runner) const {
+        return {.lock_timeout = milliseconds(lock_timeout_ms),
+                .runner = std::move(runner),
+                .allow_partial = true};
     }
 
     void put_point(const BackupReport& report) const {
@@ -80,8 +89,7 @@ struct BackupVerb {
     }
 
     ExitCode back_up_once() const {
-        auto report =
-            back_up(pool, folder, {milliseconds(lock_timeout_ms), Pipelines(jobs).runner()});
+        auto report = back_up(pool, folder, options_with(Pipelines(jobs).runner()));
         if (!report) return end_with(report.error(), json);
         put_point(*report);
         for (const auto* sentences : {&report->notes, &report->left_out})
@@ -90,15 +98,14 @@ struct BackupVerb {
                                  "': " + size_text(report->bytes_copied) + " copied, " +
                                  size_text(report->bytes_written) + " written"
                            : "'" + folder + "' is up to date");
-        return end_with(ExitCode::ok, json);
+        return end_with(judge_left_out(report->left_out, allow_partial), json);
     }
 
     // A signal is followed by one more point, so a writer that was stopped before loses nothing.
     ExitCode keep_following() const {
         yield_to_writer();
         Pipelines pipelines(jobs, Pipelines::Signals::leave_alone);
-        auto backup =
-            Backup::open(pool, folder, {milliseconds(lock_timeout_ms), pipelines.runner()});
+        auto backup = Backup::open(pool, folder, options_with(pipelines.runner()));
         if (!backup) return end_with(backup.error(), json);
         stop_following_on_signals();
         std::vector<std::string> said;
@@ -117,6 +124,9 @@ struct BackupVerb {
                 for (const std::string& note : report->notes) say(note);
                 if (std::exchange(said, report->left_out) != report->left_out)
                     for (const std::string& sentence : said) say(sentence);
+                if (const ExitCode code = judge_left_out(report->left_out, allow_partial);
+                    code != ExitCode::ok)
+                    return end_with(code, json);
             }
             if (is_last) return end_with(ExitCode::ok, json);
             pause_until(began + interval.value_or(std::chrono::seconds(1)));
@@ -150,7 +160,8 @@ struct BackupVerb {
         say(verdict + (is_late ? "; the limit is " + duration_text(limit) +
                                      ", so check that the backup is running"
                                : ""));
-        return end_with(is_late ? ExitCode::violation : ExitCode::ok, json);
+        return end_with(
+            is_late ? ExitCode::violation : judge_left_out(report->left_out, allow_partial), json);
     }
 
     ExitCode verify() const {
@@ -191,7 +202,8 @@ struct BackupVerb {
                                 : ", and " + count_text(report->faults.size(), "faulty file") +
                                       "; put back a good copy of each, or else remove it and run a "
                                       "backup, which copies again what the pool still has"));
-        return end_with(is_sound ? ExitCode::ok : ExitCode::corrupt, json);
+        return end_with(
+            is_sound ? judge_left_out(report->left_out, allow_partial) : ExitCode::corrupt, json);
     }
 
     ExitCode prune() const {
@@ -271,6 +283,7 @@ void add_backup(CLI::App& program, Chosen& chosen) {
                       "for longer than this")
         ->type_name("DURATION")
         ->excludes(follow, verify, prune);
+    add_allow_partial_option(*app, verb->allow_partial)->excludes(prune);
     add_lock_timeout_option(*app, verb->lock_timeout_ms);
     add_jobs_option(*app, verb->jobs);
     add_json_option(*app, verb->json);

@@ -9,6 +9,7 @@
 #include "jobs.hpp"
 #include "option_checks.hpp"
 #include "output.hpp"
+#include "partial_backup.hpp"
 #include "pool_options.hpp"
 #include "times.hpp"
 
@@ -90,21 +91,24 @@ void put_table(const CopyReport& report, const std::string& from) {
     }
 }
 
-// `further` has more keys for the JSON.
-ExitCode tell(const CopyVerb& verb, Result<CopyReport> report,
-              const Json& further = Json::object()) {
-    if (!report) return end_with(with_lock_timeout(std::move(report.error())), verb.json);
-    Json out = json_of(verb, *report);
+// `further` has more keys for the JSON. Returns whether records were lost.
+bool put_copy(const CopyVerb& verb, const CopyReport& report, const Json& further) {
+    Json out = json_of(verb, report);
     out.update(further);
     if (say_if_volatile(verb.to)) out["may_be_volatile"] = true;
     if (verb.json)
         put_json(out);
     else
-        put_table(*report, verb.from);
-    for (const std::string& note : report->notes) say(note);
-    say(verb.done + (" '" + verb.from) + "' to '" + verb.to + "', " +
-        size_text(report->pool_bytes) + (report->gaps() ? "; " + gaps_text(gaps_in(*report)) : ""));
-    const bool lost = report->gaps() || report->bytes_missing != 0;
+        put_table(report, verb.from);
+    for (const std::string& note : report.notes) say(note);
+    say(verb.done + (" '" + verb.from) + "' to '" + verb.to + "', " + size_text(report.pool_bytes) +
+        (report.gaps() ? "; " + gaps_text(gaps_in(report)) : ""));
+    return report.gaps() || report.bytes_missing != 0;
+}
+
+ExitCode tell(const CopyVerb& verb, Result<CopyReport> report) {
+    if (!report) return end_with(with_lock_timeout(std::move(report.error())), verb.json);
+    const bool lost = put_copy(verb, *report, Json::object());
     return end_with(lost ? ExitCode::salvaged_with_gaps : ExitCode::ok, verb.json);
 }
 
@@ -124,18 +128,27 @@ struct RestoreVerb {
     std::optional<uint64_t> until;
     std::string stream;
     bool with_released = false;
+    bool allow_unproved = false;
     std::string folder;
     std::optional<PointTime> until_time;
+    bool allow_partial = false;
 
+    // Like a salvage, it makes a pool of what there is, and tells of a loss by its exit code.
     ExitCode run_from_folder() const {
         auto report = restore_point(folder, copy.to,
-                                    {until_time, with_released, copy.pool_bytes,
-                                     Pipelines(copy.jobs).runner(), copy.overwrite});
+                                    {.until = until_time,
+                                     .with_released = with_released,
+                                     .pool_bytes = copy.pool_bytes,
+                                     .runner = Pipelines(copy.jobs).runner(),
+                                     .overwrite_device = copy.overwrite,
+                                     .allow_partial = true,
+                                     .allow_loss = true});
         if (!report) return end_with(report.error(), copy.json);
         Json further{{"time", time_text(report->time)},
                      {"points_skipped", report->points_skipped},
                      {"segments_added", report->segments_added},
                      {"segments_left_out", report->segments_left_out},
+                     {"has_loss", report->has_loss},
                      {"regions", Json::array()},
                      {"left_out", report->left_out}};
         for (const RestoredRegion& region : report->regions) {
@@ -152,7 +165,12 @@ struct RestoreVerb {
         CopyVerb told = copy;
         told.from = folder;
         told.done = done.c_str();
-        return tell(told, std::move(report->pool), further);
+        const bool has_gaps = put_copy(told, report->pool, further);
+        if (report->has_loss)
+            say("the new pool lacks records, because files of the backup are missing or corrupt");
+        const ExitCode code = judge_left_out(report->left_out, allow_partial);
+        return end_with(has_gaps || report->has_loss ? ExitCode::salvaged_with_gaps : code,
+                        copy.json);
     }
 
     ExitCode run() const {
@@ -164,7 +182,8 @@ struct RestoreVerb {
                                     .pool_bytes = copy.pool_bytes,
                                     .lock_timeout = std::chrono::milliseconds(copy.lock_timeout_ms),
                                     .runner = Pipelines(copy.jobs).runner(),
-                                    .overwrite_device = copy.overwrite});
+                                    .overwrite_device = copy.overwrite,
+                                    .allow_unproved = allow_unproved});
         // The library says so only if the backup has an archive, which a copy has not.
         const auto is_said = [](const std::string& note) { return note.starts_with(kNoArchive); };
         if (report && std::ranges::none_of(report->notes, is_said))
@@ -198,8 +217,7 @@ void add_copy(CLI::App& program, Chosen& chosen) {
     words.work = copy_pool;
     words.done = "copied";
     add(program, chosen, words, "copy",
-        "Copy an intact pool, also into a larger or smaller one; beside a writer this is an online "
-        "backup");
+        "Copy an intact pool's file, also into a larger or smaller one; works beside a writer");
 }
 
 void add_restore(CLI::App& program, Chosen& chosen) {
@@ -231,6 +249,7 @@ void add_restore(CLI::App& program, Chosen& chosen) {
                       "it [the newest]")
         ->type_name("TIME")
         ->needs(from);
+    add_allow_partial_option(*app, verb->allow_partial)->needs(from);
     CLI::Option* until = add_lsn_option(
         *app, "--until", verb->until,
         "LSN of the last record to restore; an atomic batch is never cut [all that was archived]");
@@ -242,6 +261,10 @@ void add_restore(CLI::App& program, Chosen& chosen) {
         ->needs(until);
     app->add_flag("--with-released", verb->with_released,
                   "Start with the oldest archived segment, and lower all low-water marks to it");
+    app->add_flag("--allow-unproved", verb->allow_unproved,
+                  "Restore although nothing proves that the archive continues the copy; a pool "
+                  "that was rolled back or cloned may then mix two histories")
+        ->excludes(from);
     add_size_option(*app, "--size", copy.pool_bytes,
                     "Size of the new file [as the backup, or enough to leave a quarter free]");
     add_overwrite_option(*app, copy.overwrite);

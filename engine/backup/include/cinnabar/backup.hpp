@@ -37,6 +37,8 @@ std::string time_text(PointTime time);
 struct BackupOptions {
     std::chrono::milliseconds lock_timeout{0};  // As in CopyOptions.
     BulkRunner runner = {};                     // Compresses segments in parallel.
+    // Succeed although participants keep data outside of the backup, which you save in another way.
+    bool allow_partial = false;
 };
 
 struct BackupReport {
@@ -78,6 +80,8 @@ class Backup {
     // overtook 20 attempts); not_found (the folder is gone); replaced (the pool's file);
     // invalid_argument (the newest point has a node's regions, and this one would not); for a
     // node, as RecoverableMemory::flush.
+    // Without allow_partial, it fails with `gap` if the point lacks data of a participant: regions,
+    // a folder of files, a PostgreSQL database or RocksDB's tables. It has then added the point.
     Result<BackupReport> update();
 
   private:
@@ -98,6 +102,8 @@ struct RestorePointOptions {
     uint64_t pool_bytes = 0;  // 0: as the pool was, or enough to leave a quarter free.
     BulkRunner runner = {};
     bool overwrite_device = false;  // As in CreateOptions. A point with regions needs a file.
+    bool allow_partial = false;     // As in BackupOptions.
+    bool allow_loss = false;        // Restore what is left if the folder has lost files.
 };
 
 struct RestoredRegion {
@@ -116,6 +122,9 @@ struct RestorePointReport {
     // were left out. They are not counted if `until` selects an earlier point than the newest.
     uint64_t segments_added = 0;
     uint64_t segments_left_out = 0;
+    // The pool lacks records that were asked for, because files of the folder are missing or
+    // corrupt: those of newer points, of newer segments, or of released records.
+    bool has_loss = false;
 };
 
 // Makes the pool `to` of the newest complete point, as copy_pool would. Without `until`, a pool of
@@ -123,7 +132,8 @@ struct RestorePointReport {
 // get their old file names, in the directory of `to`. All is durable at return, and no file is
 // replaced. The folder is only read. Errors: as Log::create; not_found (the folder has no complete
 // point); below_low_water (`until` is before the first point); invalid_argument (the clock was set
-// back, and showed `until` twice); corrupt (a file of the point).
+// back, and showed `until` twice); corrupt (a file of the point); gap (the report would have
+// `left_out` or `has_loss`, and the options do not allow that). After an error nothing is made.
 Result<RestorePointReport> restore_point(const std::filesystem::path& folder,
                                          const std::filesystem::path& to,
                                          const RestorePointOptions& options = {});
@@ -150,7 +160,8 @@ struct VerifyReport {
 };
 
 // Reads and checks every point with its data, and the archived segments in the folder. A faulty
-// file is a finding, and no error. Errors: not_found (the folder has no point).
+// file is a finding, and no error: the backup restores all data only if `faults` and `left_out` are
+// both empty. Errors: not_found (the folder has no point).
 Result<VerifyReport> verify_backup(const std::filesystem::path& folder,
                                    const BulkRunner& runner = {});
 
