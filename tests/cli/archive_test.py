@@ -118,9 +118,9 @@ class Histories(ProgramTest):
         self.add("current", count)
         self.ok("copy", self.pool, self.backup)
 
-    def restored(self) -> tuple[list[bytes], bytes]:
+    def restored(self, *words: str) -> tuple[list[bytes], bytes]:
         """Returns the kinds of records in s, and the warnings."""
-        said = self.expect(OK, *self.restore).stderr
+        said = self.expect(OK, *self.restore, *words).stderr
         lines = self.ok("dump", self.new, "--stream", "s").splitlines()
         self.new.unlink()
         return [word for word, _ in groupby(line.split()[0] for line in lines)], said
@@ -146,7 +146,8 @@ class Histories(ProgramTest):
         self.assertEqual(kinds, [b"base", b"later"])
         self.assertNotIn(b"nothing proves", said)
         (self.archive / "runs").unlink()
-        self.assertIn(b"nothing proves", self.restored()[1])
+        self.expect_refusal(USAGE, b"nothing proves")
+        self.assertEqual(self.restored("--allow-unproved")[0], kinds)
 
     def test_a_truncation_of_another_history_is_refused(self) -> None:
         base = self.last()
@@ -182,7 +183,8 @@ class Histories(ProgramTest):
         self.add("later", 400, "t")
         self.release("t")
         self.ok("append", self.backup, "--stream", "s", stdin=b"own\n")
-        self.assertIn(b"nothing proves", self.restored()[1])
+        self.expect_refusal(USAGE, b"--allow-unproved")
+        self.assertIn(b"nothing proves", self.restored("--allow-unproved")[1])
 
     def test_a_later_stream_without_its_name_and_first_segment_is_refused(self) -> None:
         self.ok("copy", self.pool, self.backup)

@@ -49,12 +49,19 @@ class Restorer {
             if (auto done = restore(stream, is_target ? options_.until : std::nullopt); !done)
                 return done;
         }
-        if (is_unproved_)
-            survey_.notes.emplace_back(
+        if (is_unproved_) {
+            const std::string doubt =
                 "nothing proves that the archive continues this backup: one of them is from an "
                 "earlier release or from before the archive was set, the backup was opened for "
                 "writing, or the archive's file 'runs' is incomplete. If the pool was ever rolled "
-                "back or cloned, the new pool may mix two histories; check its records");
+                "back or cloned, the new pool may mix two histories";
+            if (!options_.allow_unproved)
+                return fail(Errc::invalid_argument,
+                            doubt +
+                                "; if it never was, restore with --allow-unproved "
+                                "(in a program: allow_unproved)");
+            survey_.notes.push_back(doubt + "; check its records");
+        }
         if (has_target) return {};
         if (options_.stream.empty())
             return fail(Errc::invalid_argument, "an LSN belongs to one stream, and the pool has " +
