@@ -41,6 +41,7 @@ v1::Packet hello_of(const Peer& self, uint64_t session) {
     hello.set_takes_calls(self.takes_calls);
     hello.set_knows_lock_probes(self.knows_lock_probes);
     hello.set_knows_refusals(self.knows_refusals);
+    hello.set_was_refused(self.was_refused);
     if (self.restored) hello.set_restored(*self.restored);
     hello.set_pool(self.pool);
     hello.set_file(self.file);
@@ -78,7 +79,8 @@ Result<Peer> read_hello(const v1::Packet& packet) {
                 .file = hello.file(),
                 .runs = read_runs(hello),
                 .knows_lock_probes = hello.knows_lock_probes(),
-                .knows_refusals = hello.knows_refusals()};
+                .knows_refusals = hello.knows_refusals(),
+                .was_refused = hello.was_refused()};
 }
 
 }  // namespace cinnabar::ipc

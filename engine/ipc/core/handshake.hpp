@@ -26,6 +26,7 @@ struct Peer {
     node::PoolRuns runs = {};
     bool knows_lock_probes = true;
     bool knows_refusals = true;
+    bool was_refused = false;  // The process has received a Refusal from some node.
     friend bool operator==(const Peer&, const Peer&) = default;
 };
 

@@ -173,7 +173,10 @@ Result<void> Sessions::check_process(SessionId id, const Peer& peer) {
         return "two nodes have the same id " + text_of(node) +
                ": each needs its own id (NodeOptions::id, which defaults to 1) and its own pool";
     };
-    if (node == self_.life.node) return refuse_process(peer, duplicate());
+    if (node == self_.life.node) {
+        alarm_once(peer, duplicate());
+        return out_.refuse(node::Refused::identity, Errc::invalid_argument, duplicate());
+    }
     if (const std::optional<node::KnownPool> known = out_.known_pool(node))
         if (const std::optional<Discontinuity> what = find_discontinuity(*known, peer))
             return refuse_pool(id, peer, *what);
@@ -186,7 +189,7 @@ Result<void> Sessions::check_process(SessionId id, const Peer& peer) {
                             " waits until its session with another process of node " +
                             text_of(node) + " has ended. If that process is still running, " +
                             duplicate();
-    if (deferred_processes_.count(peer.salt) == 1) out_.notice(why);
+    if (deferred_processes_.add(peer.salt)) out_.notice(why);
     return decline(why);
 }
 
@@ -199,21 +202,23 @@ tl::unexpected<Error> Sessions::refuse_pool(SessionId id, const Peer& peer, Disc
         out_.send(id, packet);
         states_.at(id).has_sent_refusal = true;
     }
-    return refuse_process(peer, explain(what, self_.life.node, peer.life.node));
+    // The Hello may be a late packet of a process that has been succeeded since. A process that is
+    // running receives the refusal, and says so in its next attempt.
+    const std::string why = explain(what, self_.life.node, peer.life.node);
+    if (peer.was_refused || !peer.knows_refusals) alarm_once(peer, why);
+    return out_.refuse(node::Refused::identity, Errc::invalid_argument, why);
 }
 
-// The first attempt may be a late packet of a process that has been succeeded since. A process that
-// is running tries again.
-tl::unexpected<Error> Sessions::refuse_process(const Peer& peer, const std::string& why) {
-    if (refused_processes_.count(peer.salt) == 2) out_.alarm(why);
-    return out_.refuse(node::Refused::identity, Errc::invalid_argument, why);
+void Sessions::alarm_once(const Peer& peer, const std::string& why) {
+    if (refused_processes_.add(peer.salt)) out_.alarm(why);
 }
 
 Result<void> Sessions::on_refusal(const v1::Refusal& refusal) {
     const Discontinuity what =
         refusal.is_other_pool() ? Discontinuity::other_pool : Discontinuity::rolled_back;
     const std::string why = explain(what, {refusal.node()}, self_.life.node);
-    if (refusing_nodes_.count(refusal.node()) == 1) out_.alarm(why);
+    self_.was_refused = true;
+    if (refusing_nodes_.add(refusal.node())) out_.alarm(why);
     return decline(why);
 }
 

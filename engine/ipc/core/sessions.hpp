@@ -23,9 +23,9 @@
 #include <vector>
 
 #include "ipc/core/continuity.hpp"
-#include "ipc/core/occurrences.hpp"
 #include "ipc/core/relay.hpp"
 #include "ipc/core/routes.hpp"
+#include "ipc/core/seen_keys.hpp"
 
 namespace cinnabar::ipc {
 
@@ -128,7 +128,7 @@ class Sessions final : private Routes::Host, private Relay::Host {
     Result<void> check_identity(SessionId id, const Peer& peer);
     Result<void> check_process(SessionId id, const Peer& peer);
     tl::unexpected<Error> refuse_pool(SessionId id, const Peer& peer, Discontinuity what);
-    tl::unexpected<Error> refuse_process(const Peer& peer, const std::string& why);
+    void alarm_once(const Peer& peer, const std::string& why);
     Result<void> on_refusal(const v1::Refusal& refusal);
     bool is_taken(const NodeLife& life) const;
     void take(SessionId id, State& state);
@@ -139,7 +139,7 @@ class Sessions final : private Routes::Host, private Relay::Host {
     // Returns null if the node has no session.
     const Line* line_to(NodeId node) const;
 
-    const Peer self_;
+    Peer self_;
     SessionEffects& out_;
     Routes routes_;
     Relay relay_;
@@ -147,9 +147,9 @@ class Sessions final : private Routes::Host, private Relay::Host {
     std::unordered_map<SessionId, State> states_;
     std::map<NodeId, Line> lines_;
     // These keep a report from being repeated with each attempt.
-    Occurrences refused_processes_;   // By salt.
-    Occurrences deferred_processes_;  // By salt.
-    Occurrences refusing_nodes_;
+    SeenKeys refused_processes_;   // By salt.
+    SeenKeys deferred_processes_;  // By salt.
+    SeenKeys refusing_nodes_;
     bool is_draining_ = false;
     bool is_closing_ = false;
 };

@@ -89,6 +89,7 @@ TEST_P(Continuity, TheRefusalOutlastsAPowerFailureOfTheWitness) {
 TEST_P(Continuity, NeitherRestartsNorLocalCommitsEndTheRefusal) {
     const Disk::Copy copy = snapshot();
     transfer();
+    transfer();
     stop({{witness()}, {kClient}});
     roll_back(copy);
     for (size_t run = 0; run <= node::PoolRuns().size(); ++run) {
@@ -113,7 +114,7 @@ TEST_P(Continuity, APoolThatIsOpenedAsRestoredIsAccepted) {
     cluster().take("a second node has an id");
     ipc::switched_on = ipc::Mutant::restored_pool_refused;
     ASSERT_TRUE(member(subject()).restore_pool());
-    settle();
+    restart(subject());
     EXPECT_FALSE(is_accepted());
     ipc::switched_on = ipc::Mutant::none;
     settle();
@@ -142,10 +143,14 @@ TEST_P(Continuity, TheLatestPoolIsAcceptedAfterACopyWasRefused) {
     transfer();
 }
 
-// The client meets each of the runs, so the list drops the one that the witness knows.
+// The client works with each of the runs, so the list drops the one that the witness knows.
 TEST_P(Continuity, ANodeMayRestartOftenWhileItsPeerIsDown) {
+    transfer();
     stop({{witness()}});
-    for (size_t run = 0; run <= node::PoolRuns().size(); ++run) restart(subject());
+    for (size_t run = 0; run <= node::PoolRuns().size(); ++run) {
+        restart(subject());
+        EXPECT_EQ(commit(work({{kClient}, 0, {{{subject()}}}})), Outcome::committed);
+    }
     cluster().take("a second node has an id");
     ipc::switched_on = ipc::Mutant::old_run_refused;
     start(witness());

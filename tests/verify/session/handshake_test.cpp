@@ -115,7 +115,7 @@ TEST(SessionRule, AnotherPoolIsRefusedWithOneAlarm) {
         script.accept({.life = {{2}, 1}, .salt = 2, .pool = 4});
         SessionId last = kNoSession;
         for (int attempt = 0; attempt < 3; ++attempt)
-            last = script.accept({.life = {{2}, 2}, .salt = 3, .pool = 5});
+            last = script.accept({.life = {{2}, 2}, .salt = 3, .pool = 5, .was_refused = true});
         return script.last_sent[last].refusal().is_other_pool() && script.alarms.size() == 1;
     });
 }
@@ -162,7 +162,8 @@ TEST(SessionRule, OnlyAProcessOnTheSameFileIsARestart) {
     expect_rule(Mutant::other_file_is_restart, [](Script& script) {
         script.accept({.life = {{2}, 1}, .salt = 2, .file = 5});
         const SessionId restarted = script.accept({.life = {{2}, 2}, .salt = 3, .file = 5});
-        script.accept({.life = {{2}, 1}, .salt = 2, .file = 5});  // Its packets are late.
+        for (int late = 0; late < 2; ++late)
+            script.accept({.life = {{2}, 1}, .salt = 2, .file = 5});
         script.accept({.life = {{2}, 3}, .salt = 4, .file = 6});
         return script.core.met({2}).session == restarted && script.alarms.empty();
     });

@@ -11,7 +11,7 @@ constexpr NodeLife kStranger{{7}, 1}, kOther{{8}, 1};
 constexpr uint64_t kSessionSecret = 77, kKey = 5;
 
 Packet hello(const NodeLife& life = kStranger, uint64_t salt = 1) {
-    return ipc::hello_of({.life = life, .salt = salt}, kSessionSecret);
+    return ipc::hello_of({.life = life, .salt = salt, .knows_refusals = false}, kSessionSecret);
 }
 Packet hello_with_versions(uint32_t lowest, uint32_t highest) {
     Packet packet = hello();
