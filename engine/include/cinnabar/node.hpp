@@ -551,7 +551,8 @@ class Node {
     // not_found, full, as Stream::force.
     Result<void> forget(const Tid& tid);
     // A node was wiped, or is gone: the same for all that waits for it. If it comes back with votes
-    // it hears what has committed, or that an operator has to decide.
+    // it hears what has committed, or that an operator has to decide. From now on any pool is
+    // accepted under its id, unless a transaction that it coordinates is still in doubt here.
     // Errors: invalid_argument (it can be reached, or is this one), full, as Stream::force.
     Result<void> write_off(NodeId node);
 
