@@ -26,7 +26,8 @@ target_link_libraries(cinnabar_c
 cinnabar_shows(cinnabar_c cinnabar.map)
 
 if(CINNABAR_INSTALL)
-    install(FILES include/cinnabar.h include/cinnabar_kv.h include/cinnabar_raft.h
+    install(FILES include/cinnabar.h include/cinnabar_crash.h include/cinnabar_kv.h
+                  include/cinnabar_raft.h
             DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
     install(TARGETS cinnabar_c EXPORT cinnabar-c LIBRARY COMPONENT runtime NAMELINK_COMPONENT dev
             INCLUDES DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})

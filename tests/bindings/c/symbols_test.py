@@ -40,7 +40,8 @@ ADDED_IN_RPC_3 = """
 @pytest.fixture
 def header(source):
     text = "".join((source / "bindings/c/include" / name).read_text()
-                   for name in ("cinnabar.h", "cinnabar_kv.h", "cinnabar_raft.h"))
+                   for name in ("cinnabar.h", "cinnabar_crash.h", "cinnabar_kv.h",
+                                "cinnabar_raft.h"))
     return re.sub("//.*", "", text)
 
 
