@@ -121,7 +121,7 @@ TEST_P(Memory, ANewRegionHasTheModeOfItsPool) {
     for (const mode_t mode : {0600, 0660}) {
         const fs::path folder = folder_ / std::to_string(mode);
         fs::create_directory(folder);
-        must(Log::create(folder / "pool", {.pool_bytes = log_test::kPoolBytes}));
+        must(Log::create(folder / "pool", {.pool_bytes = 2 * log_test::kPoolBytes}));
         fs::permissions(folder / "pool", static_cast<fs::perms>(mode));
         std::ofstream(folder / "first.cinnabar-creating") << "left by a killed process";
         const mode_t mask = ::umask(0);
