@@ -29,8 +29,10 @@
 // append returns `io` even if it is lazy, and the pool has failed as after a failed force. The
 // same holds for a small record that closely follows a much larger one.
 //
-// The file. close() and check() return `replaced` if the file of a writable log was removed or
-// replaced. If it was overwritten, close() returns that, and so may any call that changes the log.
+// The file. If the file of a writable log is removed, replaced or overwritten, the log fails within
+// a quarter of a second: the call that forces next returns `replaced`, and later calls `failed`. If
+// the mirror is removed or replaced, the first error is `mirror_lost`. close() and check() report
+// these at once. After an overwrite, any call that changes the log may return `replaced`.
 //
 // Errors that any call may return: forked; failed (the log was closed, or an earlier force failed:
 // what was not durable then may be lost; reopen the log to learn what survived); io (this force
@@ -601,10 +603,9 @@ class Log {
     // The same on the runner's threads (bulk.hpp). Further error: aborted.
     Result<std::vector<Damage>> check(const BulkRunner& runner) const;
 
-    // Closes: writes a testifying frame to each stream that this life appended to, so that a later
-    // loss of its last records is noticed; not where its segment is full or kept back (Reserve).
-    // Idempotent. Errors: io or disk_full (a write-back has failed since the open), failed,
-    // replaced. The log is closed in any case.
+    // Closes: makes all records durable, and records the end of each stream durably, so that a
+    // later loss of any record is an error. Idempotent. Errors: io or disk_full (a write-back has
+    // failed since the open), failed, replaced, mirror_lost. The log is closed in any case.
     Result<void> close();
 
   private:

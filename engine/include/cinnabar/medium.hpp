@@ -33,8 +33,9 @@ struct MediumInfo {
     std::string flush;
     std::string file_system;    // "ext4", "tmpfs", ...; "unknown" where it has no name here
     std::string checksum_path;  // name_of(Crc32cPath)
-    // The memory is mapped directly, but the kernel does not report it as persistent. Volatile CXL
-    // memory and RAM that was declared with memmap= lose the pool when the power fails.
+    // The file is on tmpfs or ramfs, which a reboot erases. Or the memory is mapped directly, but
+    // the kernel does not report it as persistent: volatile CXL memory and RAM that was declared
+    // with memmap= lose the pool when the power fails.
     bool may_be_volatile = false;
     // The file is on persistent memory, but goes through the page cache, because its file system is
     // not mounted with the option dax.

@@ -32,7 +32,8 @@ struct EditState;
 // A file is created, full of zeros, when its pool first opens it. It has a header of 64 KiB,
 // and a short trailer. A later open with a larger size adds zeros at the region's end, durably. A
 // smaller size is refused. After a crash or an `io` error during the growth, each region has its
-// old or its new size, so state the new sizes again.
+// old or its new size, so state the new sizes again. A new file gets the owner and mode of the
+// pool, and each open takes from a file the rights that the pool does not give to other users.
 struct RegionOptions {
     std::filesystem::path path;
     uint64_t bytes = 0;  // From 1 byte to 64 TiB.
