@@ -1,3 +1,4 @@
+# The transaction manager.
 cinnabar_room(node
     SOURCES driver.cpp errors.cpp manager.cpp node.cpp opening.cpp outcome_cache.cpp
             sharded_machine.cpp stepper.cpp tid_allocator.cpp timer_queue.cpp

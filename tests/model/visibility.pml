@@ -2,7 +2,7 @@
 // be read without locks. Their sessions may break and return, which loses the messages in them, and
 // the owner may inquire at any time.
 //
-// When the commit has returned, each leaf has applied it, unless the coordinator has lost that leaf.
+// When the commit has returned, each leaf has applied it, unless the coordinator has lost it.
 // The owner is never left waiting: every state without a successor has it returned.
 //
 // What this breaks must be found; the same is a line of engine/commit/mutant.hpp:
