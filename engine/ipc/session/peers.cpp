@@ -229,8 +229,10 @@ void Peers::meet(Meeting meeting) {
 
 void Peers::run_meeting(const Meeting& meeting) {
     const Peer& peer = meeting.peer;
+    // No node depends on the better address. It comes first, because a crash that left only the
+    // route would keep the session relayed for good.
+    (void)log_address(peer.life.node, meeting.better_address);
     const Result<void> met = log_address(peer.life.node, meeting.address).map([&] {
-        (void)log_address(peer.life.node, meeting.better_address);  // No node depends on this one.
         manager_->run_history().log_run(run_of(setup_.self));
         manager_->known_pools().save(peer.life.node);
         manager_->remote().peer_found(peer.life);
