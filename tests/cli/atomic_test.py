@@ -125,6 +125,8 @@ class Atomic(ProgramTest):
                                 ("mkdir b; : > b/1", "mkdir b"),
                                 ("rm -r gone", ": > gone/new"),
                                 ("mv moved renamed", ": > moved/new"),
+                                ("mv moved renamed; mkdir moved", ": > moved/newer"),
+                                (": > gone/newer", "rm -r gone; mkdir gone"),
                                 ("sed -i s/a/b/ was_file", "rm was_file"),
                                 (": > old/a/new", "rm -r old/a"),
                                 (": > kept/new", "mv kept swapped; cp -a swapped kept")):

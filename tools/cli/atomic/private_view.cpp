@@ -273,8 +273,9 @@ int PrivateView::run(const std::vector<std::string>& command, const RunOptions& 
     require_no_mounts(folder_);
     const os::LeftoverProcesses leftovers;
     require_orphans(leftovers, say_);
-    listing_ = FolderListing(folder_);
+    // In the other order, an entry that appears in between would be neither listed nor new.
     started_at_ = mark_file_times();
+    listing_ = FolderListing(folder_);
     if (const int status = run_in_first_view(command, options); status != 0) return status;
     wait_for(leftovers);
     require_no_mounts(folder_);

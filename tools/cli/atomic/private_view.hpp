@@ -51,7 +51,7 @@ class PrivateView {
     const FolderCopy::Origin* origin_of(const struct statx& file) const {
         return copy_.origin_of(file);
     }
-    // The folder's names just before started_at().
+    // The folder's names just after started_at().
     const FolderListing& listing() const { return listing_; }
     // The view was begun at the first time, and its copy was complete at the second. No earlier
     // change of a file has a change time after them, and each later one has.

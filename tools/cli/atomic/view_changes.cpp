@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <chrono>
 #include <map>
 #include <optional>
 #include <set>
@@ -80,6 +81,9 @@ class Transfer {
     void walk_directory(const Entry& directory, bool is_complete) {
         const std::string& path = directory.path;
         if (directory.has_existed) require_same_directory(path);
+        // The command has replaced the directory, so it must not keep another program's entry.
+        if (directory.has_existed && !is_overlay_ && !is_copy_of(path, directory.now))
+            require_unchanged(path);
         is_complete |= opaque_.contains(path);
         directories_.push_back(directory);
         std::set<std::string> names;
@@ -244,7 +248,14 @@ class Transfer {
         const FolderListing::Directory* const listed = view_.listing().find_directory(path);
         if (listed == nullptr) return require_unchanged(path);
         const auto found = examine(view_.folder() / path);
-        if (!found || found->stx_ino != listed->inode) throw_conflict(path);
+        if (!found || found->stx_ino != listed->inode || is_new(*found)) throw_conflict(path);
+    }
+
+    // A new directory often gets the inode number of one that has just been removed.
+    bool is_new(const struct statx& entry) const {
+        const auto born = std::chrono::seconds(entry.stx_btime.tv_sec) +
+                          std::chrono::nanoseconds(entry.stx_btime.tv_nsec);
+        return (entry.stx_mask & STATX_BTIME) != 0 && born > view_.started_at().time_since_epoch();
     }
 
     [[noreturn]] void throw_conflict(const std::string& path) const {
