@@ -164,14 +164,15 @@ class LoadRun {
     double blocked_ms(int signal) {
         const Child coordinator = etcd_rig_->start_client("prepare", ++last_id_);
         coordinator.receive_text();
-        std::filesystem::remove(etcd_rig_->folder() + "/" + std::to_string(last_id_) + ".pool");
         if (etcd_rig_->owner().count_at(0).open() != 1 ||
             etcd_rig_->owner().count_at(1).open() != 1)
             throw_error(Errc::failed, "the servers gave up on a coordinator that was alive");
         const double began = now_us();
         coordinator.kill(signal);
         etcd_rig_->settle(2);
-        return (now_us() - began) / 1000;
+        const double blocked = (now_us() - began) / 1000;
+        std::filesystem::remove(etcd_rig_->folder() + "/" + std::to_string(last_id_) + ".pool");
+        return blocked;
     }
 
     const bool quick_;

@@ -35,7 +35,8 @@ Result<void> FileWatch::check_armed() const {
 }
 
 Result<void> FileWatch::check_content() const {
-    const uint64_t bytes_min = bytes_min_;  // A growth may end during this call.
+    // A growth may end during this call, or be taken back and tried again with a smaller size.
+    const uint64_t bytes_min = bytes_min_, earlier_bytes_max = bytes_max_;
     const auto status = os::status_without_times(file_);
     if (!status) return os::failed_to("examine", file_.path());
     // Programs such as cp cannot write to a DAX device.
@@ -44,7 +45,8 @@ Result<void> FileWatch::check_content() const {
     const auto run = run_identity_of(file_);
     // The canary is read last: after the end of the file, that would raise SIGBUS.
     const bool is_intact =
-        bytes >= bytes_min && bytes <= bytes_max_ && (!run || !run_ || is_same_run(*run, *run_)) &&
+        bytes >= bytes_min && (bytes <= earlier_bytes_max || bytes <= bytes_max_) &&
+        (!run || !run_ || is_same_run(*run, *run_)) &&
         (!canary_ || *static_cast<volatile std::byte*>(canary_->base()) == kCanaryMark);
     if (is_intact) return run_ && !run ? os::failed_to("read", file_.path(), EIO) : Result<void>();
     return fail(Errc::replaced,
