@@ -8,15 +8,17 @@ namespace {
 // Add increments a number unless the amount is 0, and then fails or stalls as the test says.
 struct FaultyBank final : test::Bank::Service {
     grpc::Status Add(grpc::ServerContext* context, const test::Change* change,
-                     test::Done* /*reply*/) override {
+                     test::Done* reply) override {
         const Attachment attached(must(node->current(*context)));
         if (change->by() != 0) must(counter.increment("sum"));
+        reply->set_padding(std::string(reply_bytes, 'x'));
         has_begun = true;
         is_stalled.wait(true);
         return status;
     }
 
     grpc::Status status;
+    size_t reply_bytes = 0;
     std::atomic<bool> has_begun = false, is_stalled = false;
     StoreNode counter;
     std::unique_ptr<GrpcNode> node;
@@ -67,6 +69,15 @@ TEST_P(FailedGrpcCalls, AnErrorDoomsOnlyAfterAWrite) {
         EXPECT_EQ(add_in(transaction, amount, context), grpc::StatusCode::NOT_FOUND);
         EXPECT_EQ(transaction.commit().has_value(), amount == 0);
     }
+}
+
+// gRPC's clients take 4 MiB by default.
+TEST_P(FailedGrpcCalls, AReplyThatTheClientRefusesDooms) {
+    bank_.reply_bytes = 5 << 20;
+    Transaction transaction = client_->node().begin();
+    grpc::ClientContext context;
+    EXPECT_EQ(add_in(transaction, 1, context), grpc::StatusCode::RESOURCE_EXHAUSTED);
+    EXPECT_EQ(code_of(transaction.commit()), Errc::aborted);
 }
 
 TEST_P(FailedGrpcCalls, ACancellationDooms) {

@@ -24,6 +24,8 @@ namespace {
 
 constexpr const char* kCallKey = "cinnabar-call-bin";
 constexpr const char* kReplyKey = "cinnabar-reply-bin";
+// It accompanies the reply of a handler that has written.
+constexpr const char* kWrittenKey = "cinnabar-written";
 
 std::optional<std::string_view> value_at(
     const std::multimap<grpc::string_ref, grpc::string_ref>& metadata, const char* key) {
@@ -64,8 +66,7 @@ class ClientCall final : public Interceptor {
             if (refusal_)
                 *methods->GetRecvStatus() = *refusal_;
             else if (call_)
-                has_returned(value_at(*methods->GetRecvTrailingMetadata(), kReplyKey),
-                             !methods->GetRecvStatus()->ok());
+                on_status(*methods);
         }
         // A cancel comes from any thread, and cannot be hijacked.
         const bool is_cancel =
@@ -93,6 +94,15 @@ class ClientCall final : public Interceptor {
             methods->Proceed();
         else
             methods->Hijack();
+    }
+
+    // The client may fail a call that has succeeded at the server, as for a reply that is too long.
+    // That reply counts as lost.
+    void on_status(InterceptorBatchMethods& methods) {
+        const auto& metadata = *methods.GetRecvTrailingMetadata();
+        const bool has_failed = !methods.GetRecvStatus()->ok();
+        const bool is_lost = has_failed && value_at(metadata, kWrittenKey);
+        has_returned(is_lost ? std::nullopt : value_at(metadata, kReplyKey), has_failed);
     }
 
     void has_returned(std::optional<std::string_view> stated, bool has_failed) {
@@ -227,6 +237,8 @@ void GrpcCalls::reply(const commit::CallTag& call, const commit::ReplyTag& tag) 
     }
     if (auto bytes = host_.encode_reply(call.tid, tag, status.has_written))
         status.methods->GetSendTrailingMetadata()->emplace(kReplyKey, std::move(*bytes));
+    if (status.has_written && !tag.doom)
+        status.methods->GetSendTrailingMetadata()->emplace(kWrittenKey, "1");
     crash_place("reply");
     status.methods->Proceed();
     crash_place("replied");

@@ -380,6 +380,22 @@ TEST_P(CoroutineTransactions, ACancellationDuringTheCommitDoesNotHideItsSuccess)
     EXPECT_EQ(value_at(here_, "key"), "value");
 }
 
+// The program is told that the write was cancelled, as when a timer wins a race with it.
+TEST_P(CoroutineTransactions, AWriteThatIsCancelledTooLateDoesNotCommit) {
+    Transaction holder = node().begin(), writer = node().begin();
+    must(here_.store.put(holder.tid(), "key", "old"));
+    const Context context(writer.tid());
+    auto ended = spawn(context.put(here_.store, "key", "new"));
+    loop_.poll();
+    must(holder.commit());
+    // The write is made while the loop stands still.
+    while (must(here_.store.get(writer.tid(), "key")) != "new") std::this_thread::yield();
+    cancellation_.emit(asio::cancellation_type::terminal);
+    while (!is_ready(ended)) loop_.run_one_for(milliseconds(5));
+    EXPECT_FALSE(writer.commit());
+    EXPECT_EQ(value_at(here_, "key"), "old");
+}
+
 TEST_P(CoroutineTransactions, ACallIgnoresACancellationThatPromisesNoEffects) {
     for (const auto type : {asio::cancellation_type::total, asio::cancellation_type::partial}) {
         const std::string name = "keep " + std::to_string(static_cast<int>(type));
