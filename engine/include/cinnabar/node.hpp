@@ -400,10 +400,10 @@ class Transaction {
     // fails. The same holds for a commit that fails, and for the destructor.
     void abort();
     // The same without waiting for a sync. The participants are notified within the call. `done`
-    // is called exactly once with the result of confirm_reads(), within the call if there is
+    // is called exactly once, in place of a call of confirm_reads(): within the call if there is
     // nothing to wait for, and otherwise as cinnabar/wait.hpp says. It must not be empty.
     void abort_async(const std::function<void(Result<void>)>& done);
-    // After an abort, says whether all that the transaction has read is durable. Errors: io (the
+    // After abort(), says whether all that the transaction has read is durable. Errors: io (the
     // log has failed, so tell no one what it has read).
     Result<void> confirm_reads() const;
     // What has become of it.
