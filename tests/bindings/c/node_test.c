@@ -67,7 +67,7 @@ static void restart(void) {
     OK(cnb_close(till.self));
     // With the size of ABI version 3, the last field must be ignored.
     const cnb_participant_options own = {56,  "till", CNB_TWO_PHASE,     1, recover, vote,
-                                         end, &till,  recover_in_pieces, 0};
+                                         end, &till,  recover_in_pieces, 0, 0};
     OK(cnb_participant_open(&own, &till.self));
     const cnb_node_options options = {.size = sizeof options,
                                       .id = 3,
@@ -113,9 +113,17 @@ static void a_checkpoint_comes_back_in_pieces_or_whole(void) {
     cnb_participant* store;
     cnb_node* node;
     cnb_checkpoint_writer* writer;
-    cnb_participant_options own = {sizeof own,        "store", CNB_TWO_PHASE, 1,
-                                   recover_whole,     NULL,    end,           &bytes_read,
-                                   recover_in_pieces, 0};
+    cnb_participant_options own = {sizeof own,
+                                   "store",
+                                   CNB_TWO_PHASE,
+                                   1,
+                                   recover_whole,
+                                   NULL,
+                                   end,
+                                   &bytes_read,
+                                   recover_in_pieces,
+                                   0,
+                                   0};
     const cnb_node_options options = {
         .size = sizeof options, .participants = &store, .participant_count = 1};
     FAILS(INVALID_ARGUMENT, cnb_participant_open(&own, &store));
