@@ -113,7 +113,11 @@ OpenedManager open_manager(const std::filesystem::path& path, const NodeOptions&
     const std::optional<LowSpace> low = log->report().low_space;
     auto pool = claim_pool(std::move(*log), options, surroundings);
     auto manager = start_on_pool(std::move(pool), options, std::move(setup));
-    if (manager && low)
+    if (!manager) return manager;
+    // The tools open a node on a Log, and leave its participants out on purpose.
+    if (const Participants& participants = (*manager)->participants(); participants.is_any_absent())
+        (*manager)->reporter().alarm(participants.describe_absent());
+    if (low)
         executor.run_at(executor.now() + kLowSpaceAfterOpen,
                         [notify = log_options.on_low_space, low] { notify(*low); });
     return manager;

@@ -187,9 +187,7 @@ Result<void> StoreImport::commit() {
         too_small(log_.pool_bytes(), log_.segment_bytes(), checkpoint_bytes(*store_.tree));
     CheckpointAuthor author(store_);
     std::atomic<bool> is_closing = false, has_failed_to_close = false;
-    // The other participants are expected to be absent.
     const auto on_alarm = [&](const std::string& text) {
-        if (text.find("a participant that is not registered") != std::string::npos) return;
         options_.say(text);
         if (is_closing) has_failed_to_close = true;
     };
