@@ -56,7 +56,7 @@ std::string explain(Discontinuity what, NodeId refusing, NodeId refused) {
            ": start it on its latest pool, or open it once as restored (NodeOptions::restored, "
            "--restored), or resolve its transactions at " +
            other + " and run 'cinnabar txn forget --node " + id +
-           "' there. If two nodes have the same id " + id +
+           " --node ADDRESS' with its address. If two nodes have the same id " + id +
            ": give each its own (NodeOptions::id, which defaults to 1)";
 }
 
