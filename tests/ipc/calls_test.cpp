@@ -78,9 +78,8 @@ TEST_P(Calls, WhoIsAttachedToNothingCallsWithoutATransaction) {
         << status.error_message();
 }
 
-// The caller has given up, and the handler goes on: the commit waits for it, and covers what it
-// did.
-TEST_P(Calls, AReplyThatIsLostLosesNothing) {
+// The caller has given up, and the handler goes on. The abort covers what it did.
+TEST_P(Calls, AReplyThatIsLostLeavesNothingBehind) {
     Branch server(town_, {2}, {});
     server.before_reply = [](grpc::ServerContext& context) {
         soon([&] { return context.IsCancelled(); });
@@ -93,8 +92,9 @@ TEST_P(Calls, AReplyThatIsLostLosesNothing) {
         const grpc::Status status = add(*from, at(2), 5, {}, milliseconds(1000));
         EXPECT_EQ(status.error_code(), grpc::StatusCode::DEADLINE_EXCEEDED);
     }
-    must(change.commit());
-    EXPECT_EQ(server.balance_after(0), 5);
+    EXPECT_EQ(code_of(change.commit()), Errc::aborted);
+    EXPECT_TRUE(is_soon_idle(server.node->node()));
+    EXPECT_EQ(server.balance(), 0);
 }
 
 // The call fails behind the work, and the vote is lost with the trailers; gRPC may drop the

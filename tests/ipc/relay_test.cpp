@@ -19,9 +19,7 @@ class Relayed : public Certified<IpcTest> {
     GrpcOptions as_node(uint64_t id) {
         const std::string name = std::to_string(id);
         if (!signed_.contains(id)) signed_[id] = sign("n" + name, "node/" + name);
-        return {.certificates = signed_[id],
-                .early_vote = EarlyVote::always,
-                .peers_only = peers_only_};
+        return {.certificates = signed_[id], .early_vote = early_vote_, .peers_only = peers_only_};
     }
     void start(uint64_t id) {
         const auto next = id < 4 ? std::vector<NodeId>{{id + 1}} : std::vector<NodeId>{};
@@ -40,6 +38,7 @@ class Relayed : public Certified<IpcTest> {
     }
 
     bool peers_only_ = true;
+    EarlyVote early_vote_ = EarlyVote::always;
     std::map<uint64_t, Certificates> signed_;
     std::optional<Branch> chain_[5];
 };
@@ -79,11 +78,12 @@ TEST_P(Relayed, WhoDoesNotAnswerAsTheLearntHostIsReachedByItsIdentity) {
 
 // The coordinator hears of 4 only with the vote of 3, in a session that is relayed itself.
 TEST_P(Relayed, ARelayedSessionCarriesAnother) {
+    early_vote_ = EarlyVote::off;
     start_all();
-    chain_[3]->before_reply = [](grpc::ServerContext& context) { context.TryCancel(); };
     Transaction change = node(1).begin();
     const Attachment attached(change.tid());
-    EXPECT_FALSE(add(*chain_[1]->node, at(2), 1, {3, 4}).ok());
+    EXPECT_TRUE(add(*chain_[1]->node, at(2), 1, {3}).ok());
+    EXPECT_TRUE(add(*chain_[3]->node, at(4), 1).ok());  // It has replied already.
     must(change.commit());
     EXPECT_EQ(chain_[4]->balance_after(0), 1);
     EXPECT_TRUE(chain_[1]->has_noticed("is reached via:3/4"));

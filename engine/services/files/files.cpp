@@ -76,8 +76,7 @@ class TransactionalFiles::Transactions {
     // The same for a call that changes the state.
     template <class Use>
     Result<void> change(const Tid& tid, const Use& use) {
-        const Result<void> changed = call(tid, use);
-        if (!changed) return changed;
+        if (auto changed = call(tid, use); !changed) return changed;
         return owner_.enter(tid).map([](Work work) { work.note_write(); });
     }
 

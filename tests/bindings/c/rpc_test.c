@@ -29,6 +29,7 @@ static int32_t work(void* context, cnb_request* request, cnb_tid tid, cnb_bytes 
     cnb_work* joined = NULL;
     uint64_t caller = 0;
     OK(cnb_participant_enter(ledger, tid, &joined));
+    if (equals(payload, "write and refuse")) OK(cnb_work_note_write(joined));
     OK(cnb_close(joined));
     OK(cnb_request_get_caller(request, &caller, NULL));
     EXPECT(caller == 2);
@@ -61,7 +62,7 @@ static void open_nodes(void) {
     make_pool("server.pool");
     make_pool("client.pool");
     const cnb_participant_options callbacks = {
-        .size = sizeof callbacks, .name = "ledger", .end = on_end};
+        .size = sizeof callbacks, .name = "ledger", .role = CNB_STANDARD, .end = on_end};
     OK(cnb_participant_open(&callbacks, &ledger));
     cnb_node_options own = {.size = sizeof own, .participants = &ledger, .participant_count = 1};
     cnb_rpc_options rpc = {.size = sizeof rpc};
@@ -123,6 +124,7 @@ int main(void) {
     open_nodes();
     check_handler("succeed", CNB_OK, "succeed", 1);
     check_handler("refuse", CNB_E_LOCKED, "refuse", 1);
+    check_handler("write and refuse", CNB_E_LOCKED, "refuse", 0);
     check_handler("last error", CNB_E_NOT_FOUND, "unknown", 1);
     check_handler("doom", CNB_E_LOCKED, "doom", 0);
     check_handler("crash", CNB_E_FAILED, "crash", 0);

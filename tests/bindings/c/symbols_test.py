@@ -67,7 +67,8 @@ def test_the_library_shows_what_the_header_names_and_no_more(header, source, lib
     added |= {f"cnb_kv_{name}": 17 for name in ADDED_IN_17}
     added |= {f"cnb_{name}": 17
               for name in ("attempt_finish", "run_transaction_async", "state_look_up_async")}
-    added |= {"cnb_backup_node_with": 19, "cnb_backup_pool_with": 19}
+    added |= {f"cnb_{name}": 19 for name in ("backup_node_with", "backup_pool_with", "node_doom",
+                                             "transaction_abort_async", "work_note_write")}
     assert set(shown.split()) == {*(f"CINNABAR_{version}" for version in (1, *added.values())),
                                   *(f"{name}@@CINNABAR_{added.get(name, 1)}" for name in named)}
 

@@ -162,15 +162,15 @@ def test_a_handler_that_would_not_run_is_refused(start):
             server.handle("late", handler)
 
 
-@pytest.mark.parametrize("then, code, text, commits", [
-    (lambda: cnb.NotFound("returned"), "not_found", "returned", True),
-    (lambda: raise_(cnb.NotFound("raised")), "not_found", "raised", False),
-    (lambda: 1 / 0, "failed", "ZeroDivisionError", False),
-    (lambda: sys.exit(), "failed", "SystemExit", False),
-    (lambda: "text", "failed", "not a str", False),
-    (coroutine, "failed", "not a coroutine", False),
-    (lambda: bytes(101), "record_too_large", "101 bytes", False)])
-def test_a_handler_that_fails_leaves_no_half(start, then, code, text, commits):
+@pytest.mark.parametrize("then, code, text", [
+    (lambda: cnb.NotFound("returned"), "not_found", "returned"),
+    (lambda: raise_(cnb.NotFound("raised")), "not_found", "raised"),
+    (lambda: 1 / 0, "failed", "ZeroDivisionError"),
+    (lambda: sys.exit(), "failed", "SystemExit"),
+    (lambda: "text", "failed", "not a str"),
+    (coroutine, "failed", "not a coroutine"),
+    (lambda: bytes(101), "record_too_large", "101 bytes")])
+def test_a_handler_that_fails_leaves_no_half(start, then, code, text):
     server = start(1, store := Store(), payload_bytes_max=100)
     server.handle("put", lambda request: store.put(request) or then())
     server.serve(SERVER)
@@ -179,9 +179,9 @@ def test_a_handler_that_fails_leaves_no_half(start, then, code, text, commits):
     with pytest.raises(cnb.Error, match=text) as raised:
         client.call(transaction.tid, SERVER, "put", b"new")
     assert raised.value.code == code
-    with contextlib.nullcontext() if commits else pytest.raises(cnb.Aborted):
+    with pytest.raises(cnb.Aborted):
         transaction.commit()
-    assert value_at(server, store) == (b"new" if commits else b"")
+    assert value_at(server, store) == b""
 
 
 def test_calls_run_in_parallel_and_a_signal_ends_a_wait(start):

@@ -382,18 +382,19 @@ TEST_P(CoroutineTransactions, ACancellationDuringTheCommitDoesNotHideItsSuccess)
 
 // The program is told that the write was cancelled, as when a timer wins a race with it.
 TEST_P(CoroutineTransactions, AWriteThatIsCancelledTooLateDoesNotCommit) {
-    Transaction holder = node().begin(), writer = node().begin();
-    must(here_.store.put(holder.tid(), "key", "old"));
-    const Context context(writer.tid());
-    auto ended = spawn(context.put(here_.store, "key", "new"));
-    loop_.poll();
-    must(holder.commit());
-    // The write is made while the loop stands still.
-    while (must(here_.store.get(writer.tid(), "key")) != "new") std::this_thread::yield();
+    Transaction writer = node().begin();
+    bool has_begun = false;
+    auto ended = spawn([&]() -> awaitable<void> {
+        has_begun = true;
+        // It is suspended in the end, to yield, with a write that has been made.
+        const Context context(writer.tid());
+        for (;;) co_await context.put(here_.store, "key", "value");
+    });
+    while (!has_begun) loop_.poll_one();
     cancellation_.emit(asio::cancellation_type::terminal);
-    while (!is_ready(ended)) loop_.run_one_for(milliseconds(5));
-    EXPECT_FALSE(writer.commit());
-    EXPECT_EQ(value_at(here_, "key"), "old");
+    expect_cancelled(ended);
+    EXPECT_EQ(code_of(writer.commit()), Errc::aborted);
+    EXPECT_EQ(value_at(here_, "key"), "none");
 }
 
 TEST_P(CoroutineTransactions, ACallIgnoresACancellationThatPromisesNoEffects) {

@@ -221,20 +221,18 @@ TEST_P(EventLoops, ACallThatWaitsForRoomIsNotSentOnceItIsCancelledOrTimedOut) {
     EXPECT_EQ(mailbox_.received, kWindow + 1);
 }
 
-TEST_P(EventLoops, CallsThatWereGivenUpFreeTheWindowAndTheCommitIncludesTheirWork) {
-    Transaction change = client_->node().begin(kLong);
+TEST_P(EventLoops, CallsThatWereGivenUpFreeTheWindow) {
     std::vector<RpcResponder> calls;
     for (size_t count = 0; count < 3 * kWindow; ++count) {
-        const PendingWait wait = call_later(change.tid(), {}, "payload");
+        const PendingWait wait = call_later({}, {}, "payload");
         calls.push_back(mailbox_.take());
         wait.cancel();
     }
     replies_.await_all();
-    must(change.commit_async(results_.add()));
-    must(server_->store.put(calls[0].tid(), "key", "late"));
     for (const RpcResponder& call : calls) must(call.respond(std::string(200'000, 'x')));
-    must(results_.at(0));
-    EXPECT_EQ(server_->value("key"), "late");
+    call_later();
+    must(mailbox_.take().respond("last"));
+    EXPECT_EQ(must(replies_.at(3 * kWindow)), "last");
 }
 
 TEST_P(EventLoops, TheCallOfAHandlerPassesAFullWindow) {

@@ -210,7 +210,7 @@ TEST_P(ParallelCalls, WaitForASlowHandlerAtAnotherNode) {
     EXPECT_EQ(bank_->value("text"), "xxxxxx");
 }
 
-TEST_P(ParallelCalls, DoNotWaitForAHandlerThatHasAbandonedItsCall) {
+TEST_P(ParallelCalls, AbortIfAHandlerHasAbandonedItsCall) {
     std::latch has_begun(1), has_returned(1), has_written(1);
     const Done done = commit([&] {
         must(call(*owner_, *audit_, [&] {
@@ -228,8 +228,8 @@ TEST_P(ParallelCalls, DoNotWaitForAHandlerThatHasAbandonedItsCall) {
         has_written.wait();
         return call(*owner_, *bank_, [&] { return bank_->increment("sum"); });
     });
-    must(done);
-    EXPECT_EQ(bank_->value("sum"), "2");
+    EXPECT_EQ(code_of(done), Errc::aborted);
+    EXPECT_EQ(bank_->value("sum"), bank_->value("never written"));
 }
 
 TEST_P(ParallelCalls, StopWaitingWhenTheTransactionEnds) {

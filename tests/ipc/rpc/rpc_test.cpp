@@ -251,7 +251,7 @@ TEST_P(Rpc, ACallerThatReadsGetsAllItsLargeReplies) {
     for (RpcCall& call : calls) EXPECT_EQ(must(call.wait()).size(), 1U << 20);
 }
 
-TEST_P(Rpc, TheCommitIncludesACallThatTimedOut) {
+TEST_P(Rpc, ACallThatTimesOutTurnsARefusedCommitIntoAnAbort) {
     on_every_link([&] {
         std::promise<void> begun, gate;
         const auto server = start({}), client = start({server.get()});
@@ -267,12 +267,12 @@ TEST_P(Rpc, TheCommitIncludesACallThatTimedOut) {
         EXPECT_EQ(code_of(transaction.commit()), Errc::working);
         EXPECT_EQ(code_of(call.wait()), Errc::timed_out);
         gate.set_value();
-        must(transaction.commit());
-        EXPECT_EQ(server->value(), "late");
+        EXPECT_EQ(code_of(transaction.commit()), Errc::aborted);
+        EXPECT_NE(server->value(), "late");
     });
 }
 
-TEST_P(Rpc, NeitherACommitNorACloseOvertakesALongRequest) {
+TEST_P(Rpc, ALongRequestThatIsDroppedDoesNotCommitAndACloseSendsIt) {
     on_every_link([&] {
         std::promise<void> arrived;
         const auto server = start({}), client = start({server.get()});
@@ -286,11 +286,10 @@ TEST_P(Rpc, NeitherACommitNorACloseOvertakesALongRequest) {
         {
             Transaction transaction = client->rpc->node().begin(kLong);
             const Attachment attached(transaction.tid());
-            for (int i = 0; i < 2; ++i)
-                (void)must(client->rpc->start_call(server->address, "size", payload));
-            must(transaction.commit());
+            (void)must(client->rpc->start_call(server->address, "size", payload));
+            EXPECT_EQ(code_of(transaction.commit()), Errc::aborted);
         }
-        EXPECT_EQ(server->value(), "8000000");
+        EXPECT_NE(server->value(), "8000000");
         (void)must(client->rpc->start_call(server->address, "size", payload));
         client->rpc.reset();
         EXPECT_EQ(arrived.get_future().wait_for(kLong), std::future_status::ready);
