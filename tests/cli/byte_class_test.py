@@ -152,9 +152,8 @@ class ByteClass(ProgramTest):
                 self.assertIn(b"missing_segment", done.stdout)
         self.each_flip(newest, 16, judge)
 
-    def test_beyond_testimony(self):
-        """The last record of a life that was killed looks like one that was never finished."""
-        with subprocess.Popen([PROGRAM, "append", self.pool, "--stream", "s", "--ack"],
+    def append_two_and_kill(self, *words):
+        with subprocess.Popen([PROGRAM, "append", self.pool, "--stream", "s", "--ack", *words],
                               stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
             process.stdin.write(b"one\ntwo\n")
             process.stdin.flush()
@@ -162,6 +161,15 @@ class ByteClass(ProgramTest):
             process.stdout.readline()
             process.kill()
         self.keep()
+
+    def test_the_last_record_of_a_killed_writer_on_a_disk(self):
+        self.append_two_and_kill()
+        self.each_flip(self.sound.find(b"two\n") - 32, 64,
+                       lambda _: self.expect(CORRUPT, "check", self.pool))
+
+    def test_beyond_testimony(self):
+        """On persistent memory, the last record of a killed writer looks like a torn one."""
+        self.append_two_and_kill("--emulate", "cache_line")
 
         def judge(_):
             self.ok("check", self.pool)

@@ -52,14 +52,14 @@ class Salvage(ProgramTest):
                 os.remove(self.new)
 
     def test_a_file_that_was_cut_short(self):
-        """Its end is lost without a gap that says so; the exit code and a number do."""
+        """The recorded end of the stream says how much is lost."""
         keep = self.sound.find(self.lines[1000]) // LINE * LINE
         with open(self.pool, "r+b") as file:
             file.truncate(keep)
         report = json.loads(self.expect(GAPS, "salvage", self.pool, self.new, "--json").stdout)
         # The file's end after the last segment holds no records, and is not counted.
         self.assertIn(len(self.sound) - keep - report["old_bytes_missing"], range(512 << 10))
-        self.assertEqual(self.dump_new().stdout, b"".join(self.lines[:1000]))
+        self.assertEqual(self.dump_new(GAPS).stdout, b"".join(self.lines[:1000]))
 
     def test_copy_in_json(self):
         report = self.ok_json("copy", self.pool, self.new)

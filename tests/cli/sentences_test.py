@@ -237,10 +237,11 @@ class Sentences(ProgramTest):
         self.assertIn(b"1 corrupt range\n", info.stdout)
 
     def test_a_dump_does_not_doubt_what_was_acknowledged(self):
-        """The last record of a writer that was killed: nothing behind it testifies that it was
-        forced."""
+        """The last record of a writer that was killed on persistent memory: nothing behind it
+        testifies that it was forced."""
         self.create()
-        process = subprocess.Popen([PROGRAM, "append", self.pool, "--stream", "s", "--ack"],
+        process = subprocess.Popen([PROGRAM, "append", self.pool, "--stream", "s", "--ack",
+                                    "--emulate", "cache_line"],
                                    stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.addCleanup(process.stdout.close)
         self.addCleanup(process.stdin.close)

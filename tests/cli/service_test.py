@@ -211,6 +211,8 @@ class Health(NodesTest):
 
     def test_a_hanging_disk_ends_the_readiness_and_a_failed_one_the_health(self):
         self.serve(DIRECT_CONFIG + HEALTH + METRICS, **TROUBLED_DISK)
+        # A pool's very first append syncs under a lock that the metrics take.
+        self.assertEqual(self.commit().wait(60), OK)
         pathlib.Path("disk-hangs").touch()
         client = self.commit()
         self.soon(lambda: self.probe("/ready")[1].startswith("stalled: a sync"))

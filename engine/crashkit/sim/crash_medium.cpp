@@ -393,10 +393,18 @@ Result<void> CrashMedium::sync(Site site, const std::byte* from, size_t length) 
     const uint64_t first = begin / kPageBytes * (kPageBytes / kLineBytes);
     const uint64_t last =
         (begin + length - 1) / kPageBytes * (kPageBytes / kLineBytes) + kPageBytes / kLineBytes - 1;
-    const bool is_first = ask_for(lines_of(from, length));
+    const Lines named = lines_of(from, length);
     auto at = pending_.lower_bound(first);
-    if (at == pending_.end() || at->first > last)
-        note_idle(counts_.idle_fences, site, "sync", is_first);
+    if (at == pending_.end() || at->first > last) {
+        note_idle(counts_.idle_fences, site, "sync", ask_for(named));
+    } else if (site != Site::page_sync) {
+        ask_for(named);
+    } else {
+        // A force of two segments passes over those between them, which it does not ask for.
+        const auto end = pending_.upper_bound(named.last);
+        for (auto line = pending_.lower_bound(named.first); line != end; ++line)
+            ask_for({line->first, line->first});
+    }
     while (at != pending_.end() && at->first <= last) {
         PendingLine& pending = at->second;
         if (!failed_pages_.contains(page_of(at->first)))

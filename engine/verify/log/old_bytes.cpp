@@ -89,6 +89,8 @@ std::string lose_headers(Trial& trial) {
     std::byte* base = setup.pool.space().segments[newest->life.segment];
     newest->pin.reset();
     std::memset(base, 0, format::kFramesOffset + format::kLineBytes);
+    // The durable LSN is lost too, or else the open would report the missing segment.
+    setup.pool.space().catalogue->stream_line(0).durable = {};
     for (int life = 0; life < 2; ++life) {
         setup.life.kill();
         std::string wrong = recover(setup.pool, setup.life);

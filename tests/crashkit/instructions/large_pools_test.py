@@ -100,7 +100,7 @@ class LargePools(InstructionRun):
     def test_what_a_recovery_writes_into_a_hole_does_not_reach_the_next_image(self):
         self.run_in_little_memory(OK, self.scribbling(GIB))
         # This folder is on a disk on most machines.
-        with tempfile.TemporaryDirectory(prefix="cinnabar-instructions.", dir=Path.cwd()) as folder:
+        with tempfile.TemporaryDirectory(prefix="cinnabar-instructions.", dir="/var/tmp") as folder:
             self.file, self.images = Path(folder, "pool"), Path(folder, "images")
             self.images.mkdir()
             self.run_in_little_memory(OK, self.scribbling(16 * MIB))

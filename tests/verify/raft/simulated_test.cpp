@@ -186,7 +186,8 @@ TEST(RaftFailingSync, AfterTheCloseFrameFailsTheClose) {
         const RunOptions options{search.random(), 5};
         search.restart_after_kill(before.back());
         std::vector<CrashPoint> points = search.run(options);
-        if (!points[points.size() - 2].where.starts_with("header_")) {
+        // The last two points are the sync of the recorded end, and the end of the run.
+        if (!points[points.size() - 3].where.starts_with("header_")) {
             before = std::move(points);
             continue;
         }
