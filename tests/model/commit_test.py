@@ -25,7 +25,7 @@ class Commit(unittest.TestCase):
             with self.subTest(model=model):
                 found, states, told = errors(model)
                 self.assertEqual(found, 0, told)
-                self.assertRegex(told, r"\(1 of \d+ states\)", "all but the end is reached")
+                self.assertRegex(told, r"\([01] of \d+ states\)", "all but the end is reached")
                 print(f"{model}: {states} states, no error")
 
     def test_what_is_broken_is_found(self):

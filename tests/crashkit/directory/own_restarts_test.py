@@ -22,8 +22,8 @@ class OwnRestarts(DirectoryRun):
 
     def restart(self, code, program, workload, verb, kinds="sync,kill"):
         """Each crash point gets the image in which nothing survives."""
-        self.shell(f"cd db; {program} create {workload}")
         program = plain_path(program)
+        self.shell(f"cd db; {program} create {workload}")
         text = self.crash(code, f"cd db; exec {program} {verb} 4", CHECK % f"{program} {verb}",
                           "--fail", kinds, "--restart", "--seconds", "1", "--images", "1",
                           "--fail-runs", "100" if FULL or code != OK else "4",
@@ -40,7 +40,7 @@ class Today(OwnRestarts):
         self.assertNotIn("died", self.restart(OK, os.environ["DAX_FAULTS"], "state", "write state"))
 
     def test_the_log_goes_on_after_a_torn_record(self):
-        program, runs = os.environ["DAX_FAULTS"], "40" if FULL else "2"
+        program, runs = plain_path(os.environ["DAX_FAULTS"]), "40" if FULL else "2"
         self.shell(f"cd db; {program} create recycling")
         text = self.crash(OK, f"cd db; exec {program} append 2", CHECK % f"{program} append",
                           "--restart", "--complete", "--images", "12" if FULL else "5",
