@@ -19,7 +19,9 @@ class Relayed : public Certified<IpcTest> {
     GrpcOptions as_node(uint64_t id) {
         const std::string name = std::to_string(id);
         if (!signed_.contains(id)) signed_[id] = sign("n" + name, "node/" + name);
-        return {.certificates = signed_[id], .early_vote = early_vote_, .peers_only = peers_only_};
+        return {.certificates = signed_[id],
+                .early_vote = EarlyVote::always,
+                .peers_only = peers_only_};
     }
     void start(uint64_t id) {
         const auto next = id < 4 ? std::vector<NodeId>{{id + 1}} : std::vector<NodeId>{};
@@ -38,7 +40,6 @@ class Relayed : public Certified<IpcTest> {
     }
 
     bool peers_only_ = true;
-    EarlyVote early_vote_ = EarlyVote::always;
     std::map<uint64_t, Certificates> signed_;
     std::optional<Branch> chain_[5];
 };
@@ -76,17 +77,16 @@ TEST_P(Relayed, WhoDoesNotAnswerAsTheLearntHostIsReachedByItsIdentity) {
     EXPECT_TRUE(chain_[1]->has_noticed("node 4.1 is reached via:"));
 }
 
-// The coordinator hears of 4 only with the vote of 3, in a session that is relayed itself.
-TEST_P(Relayed, ARelayedSessionCarriesAnother) {
-    early_vote_ = EarlyVote::off;
+// The coordinator never hears of 4, because the reply of 3 is lost.
+TEST_P(Relayed, ALostReplyAbortsBehindTheRelay) {
     start_all();
-    Transaction change = node(1).begin();
+    chain_[3]->before_reply = [](grpc::ServerContext& context) { context.TryCancel(); };
+    Transaction change = node(1).begin(std::chrono::hours(1));
     const Attachment attached(change.tid());
-    EXPECT_TRUE(add(*chain_[1]->node, at(2), 1, {3}).ok());
-    EXPECT_TRUE(add(*chain_[3]->node, at(4), 1).ok());  // It has replied already.
-    must(change.commit());
-    EXPECT_EQ(chain_[4]->balance_after(0), 1);
-    EXPECT_TRUE(chain_[1]->has_noticed("is reached via:3/4"));
+    EXPECT_FALSE(add(*chain_[1]->node, at(2), 1, {3, 4}).ok());
+    EXPECT_EQ(code_of(change.commit()), Errc::aborted);
+    EXPECT_TRUE(is_soon_idle(node(4)));
+    EXPECT_EQ(chain_[4]->balance(), 0);
 }
 
 // --- a neighbour that does as it likes ----------------------------------------------------------

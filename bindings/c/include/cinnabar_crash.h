@@ -9,6 +9,8 @@
 extern "C" {
 #endif
 
+// NOLINTBEGIN(modernize-use-using, readability-identifier-naming): this is C.
+
 typedef struct cnb_region cnb_region;    // of the thread that has opened it
 typedef struct cnb_history cnb_history;  // of the callback and its thread
 typedef struct cnb_text cnb_text;        // likewise: what a callback has to say
@@ -71,6 +73,8 @@ int32_t cnb_crash_run(cnb_region* region, const cnb_crash_test* test, size_t* vi
 // crash::image_of: as many bytes as the region has.
 int32_t cnb_crash_image(cnb_region* region, const cnb_crash_test* test, const char* replay,
                         char** image);
+
+// NOLINTEND(modernize-use-using, readability-identifier-naming)
 
 #ifdef __cplusplus
 }

@@ -90,8 +90,10 @@ void Member::bury() {
     if (manager_ && cluster_.workload_) manager_->waits().interrupt_all();
     run_due();
     // The owners go with the process.
-    while (!owned_.empty()) end(owned_.begin()->first, false);
-    run_due();
+    while (!owned_.empty()) {
+        end(owned_.begin()->first, false);
+        run_due();  // The abort may wait for a force of what the transaction has read.
+    }
     manager_.reset();
     ledger_.reset();
     tasks_.clear();

@@ -46,8 +46,7 @@ std::vector<std::string> early_release_paths() {
                                       "a handler's exclusive read waits for an early commit",
                                       "an abort follows a read of an early commit",
                                       "a shared read fails with the sync",
-                                      "a local vote waits for an early commit",
-                                      "a remote vote waits for an early commit",
+                                      "a vote waits for an early commit",
                                       "a vote is asked after the sync has failed",
                                       "a waiting vote is aborted",
                                       "a direct commit follows an early one",
@@ -168,8 +167,7 @@ std::vector<Service*> StoreWorkload::make_participants(Member& member) {
             return;
         part.is_vote_waiting = true;
         cluster_.take(site.member.has_failed_sync() ? "a vote is asked after the sync has failed"
-                      : committing_ == tid          ? "a local vote waits for an early commit"
-                                                    : "a remote vote waits for an early commit");
+                                                    : "a vote waits for an early commit");
     });
     return {&place->now->store, &place->now->witness};
 }
