@@ -37,7 +37,7 @@ class PeerVerifier final : public tls::ExternalCertificateVerifier {
     // gRPC's own verifier of host names is not used. It would accept a common name, and compares IP
     // addresses as text, so the links would differ.
     Result<void> check(const tls::TlsCustomVerificationCheckRequest& request) const {
-        const auto text = [](grpc::string_ref part) {
+        const auto text = [](const grpc::string_ref& part) {
             return std::string(part.begin(), part.end());
         };
         // At a server, the full chain lacks the client's own certificate.
