@@ -238,7 +238,7 @@ class Sentences(ProgramTest):
 
     def test_a_dump_does_not_doubt_what_was_acknowledged(self):
         """The last record of a writer that was killed on persistent memory: nothing behind it
-        testifies that it was forced."""
+        proves that it was forced."""
         self.create()
         process = subprocess.Popen([PROGRAM, "append", self.pool, "--stream", "s", "--ack",
                                     "--emulate", "cache_line"],
